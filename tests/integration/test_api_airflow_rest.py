@@ -7,7 +7,6 @@ import msgspec
 from grampus.domain.airflow.facts import name_of
 from grampus.domain.airflow.tasks import airflow_task
 from grampus.domain.workflow import Airflow, Param, Workflow
-from grampus.http_client.transport import USER_AGENT
 from tests.integration.api_node import play, shell
 from tests.integration.api_team import add_user, upgrade
 from tests.unit.ledger.test_ledger_assets import A, on, workflow_of
@@ -122,22 +121,6 @@ def test_a_run_with_a_broken_timetable_breaks_no_other_request(tmp_path):
         assert await root.list("/runs", "dag_run") == [None] * 3
         status, page = await sender(node, root.token)("GET", "v1/dags/a/dagRuns")
         assert (status, page["total_entries"]) == (200, 0)
-
-    play(tmp_path, scenario)
-
-
-def test_the_released_client_can_read_a_dag_that_is_deployed_again(tmp_path):
-    async def scenario(node):
-        root = await upgrade(node)
-        definition = dag("a")
-        definition["params"][0]["keys"] = [{"name": "n", "json_schema": {"type": "string"}}]
-        definition["tasks"][0]["task_group"] = "load"
-        await root.apply(definition)
-        for agent, is_new in ((USER_AGENT, True), ("curl/8", True), ("grampus", False)):
-            headers = {"Authorization": f"Bearer {root.token}", "User-Agent": agent}
-            shown = (await node.client.get("/api/v1/workflows/a", headers=headers)).text
-            assert "load.one" in shown
-            assert [x in shown for x in ('"keys"', "task_group", "airflow_rules")] == [is_new] * 3
 
     play(tmp_path, scenario)
 

@@ -11,8 +11,8 @@ import pytest
 from api_node import TOKEN, Node, json_value, play_live, shell
 
 from grampus.domain.run import AttemptState, RunState
-from grampus.domain.workflow import Param, Sleep, Sql, Task, Workflow
-from grampus.errors import InvalidInput, NotFound, Problem, Refused, VersionMismatch
+from grampus.domain.workflow import Sql, Task, Workflow
+from grampus.errors import InvalidInput, NotFound, Refused
 from grampus.sdk.client import Client
 from grampus.sdk.loading.load import Loaded
 
@@ -104,26 +104,3 @@ def test_a_new_server_is_not_called_too_old_for_a_definition(tmp_path: Path) -> 
         await asyncio.to_thread(ask)
 
     play_live(tmp_path, scenario)
-
-
-def test_a_server_that_is_too_old_for_a_definition_is_named_as_the_reason(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def of_the_first_release(definition: object) -> Workflow:
-        text = "there is no field `nullable` here"
-        raise InvalidInput([Problem(text, field="params[0].nullable")])
-
-    monkeypatch.setattr("grampus.api.definitions.admission.read_definition", of_the_first_release)
-    task, newer = (Task("a", Sleep(1)),), (Param("p", nullable=True),)
-
-    async def scenario(node: Node, http: httpx.AsyncClient) -> None:
-        with Client(str(http.base_url), TOKEN) as client:
-            for params, wanted, text in (
-                ((), InvalidInput, "no field `nullable`"),
-                (newer, VersionMismatch, "needs params that may be null.*install the newest"),
-            ):
-                loaded = Loaded(Workflow("w", task, params), None, tmp_path)
-                with pytest.raises(wanted, match=text):
-                    await asyncio.to_thread(client.apply_loaded, loaded)
-
-    play_live(tmp_path, scenario, version=1)

@@ -4,18 +4,16 @@ import asyncio
 import json
 import os
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
 from grampus.api.offloading import offload as offloading
 from grampus.api.offloading.offload import offload
-from grampus.errors import InvalidInput, OutcomeUnknown, Problem
+from grampus.errors import OutcomeUnknown
 from grampus.http_client.connections import ConnectionPool
 from grampus.http_client.transport import LARGE_WORK_S
 from grampus.ledger.runs.queries.work_process import processes
 from grampus.sdk.client import Client
-from grampus.sdk.operations.workflows import WorkflowOperations
 from grampus.storage.sqlite.damage_reports import receiving
 from grampus.storage.sqlite.errors import Damaged
 from tests.integration import work_functions
@@ -95,13 +93,3 @@ def test_a_queue_holds_neither_scrapes_nor_abandoned_writes_and_clients_wait(tmp
         assert [each > LARGE_WORK_S for each in timeouts] == [False, True]
 
     play_live(tmp_path, scenario)
-
-
-def test_a_brief_list_also_works_with_an_earlier_server():
-    def pages(path, kind, query):
-        if "view" in query:
-            raise InvalidInput([Problem("there is no query parameter `view`")])
-        yield query["tag"]
-
-    client = SimpleNamespace(_api=SimpleNamespace(pages=pages))
-    assert list(WorkflowOperations.workflows(client, tags="daily", brief=True)) == [["daily"]]

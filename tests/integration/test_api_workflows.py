@@ -62,21 +62,6 @@ def test_what_the_cluster_cannot_read_yet_is_refused_with_the_reason(
     play(tmp_path, scenario, version=1)
 
 
-def test_a_client_of_an_earlier_release_gets_no_marks_that_it_cannot_read(tmp_path: Path) -> None:
-    async def scenario(node: Node) -> None:
-        wait = {"type": "wait", "file": "/in/a", "strict": True}
-        task = {"name": "a", "action": wait, "when": "{{ true }}", "strict": True}
-        schedule = {"event": "a", "where": "{{ event.ok }}", "overlap": "queue", "strict": True}
-        await node.apply({"name": "w", "tasks": [task], "schedule": schedule})
-        assert (await node.client.get("/api/v1/workflows/w")).text.count("strict") == 3
-        del node.client.headers["User-Agent"]
-        shown = (await node.client.get("/api/v1/workflows/w")).text
-        assert "/in/a" in shown
-        assert "strict" not in shown
-
-    play(tmp_path, scenario)
-
-
 def test_mentioned_tasks_become_upstream_whatever_the_client_forgot(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         definition = shell("chain", "a", "b")

@@ -1,6 +1,5 @@
 """`workflow apply` publishes all or nothing, and no workflow without its code."""
 
-import json
 import os
 from functools import partial
 from pathlib import Path
@@ -11,7 +10,6 @@ from cli_node import caller, found
 from grampus.domain.workflow import Notebook, Sql, Task, Workflow
 from grampus.errors import InvalidInput, Refused
 from grampus.ledger.runs.commands import OpenWorkerSession
-from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
 from grampus.sdk.loading.loaded import Loaded
 
@@ -22,11 +20,8 @@ CALLING = "tasks:\n  a:\n    python: vacuum_lake:run\n"
 
 
 @pytest.fixture
-def node(request, tmp_path, monkeypatch):
-    version = getattr(request, "param", newest())
-    with found(tmp_path, monkeypatch, version) as node:
-        status = json.loads(node.cluster._status()) | {"apply_version": version}
-        monkeypatch.setattr(node.cluster, "_status", lambda: json.dumps(status).encode())
+def node(tmp_path, monkeypatch):
+    with found(tmp_path, monkeypatch) as node:
         (tmp_path / "flows").mkdir()
         monkeypatch.chdir(tmp_path / "flows")
         yield node
@@ -43,9 +38,6 @@ def client(node):
         yield client
 
 
-both_releases = pytest.mark.parametrize("node", [newest(), 7], indirect=True)
-
-
 def write(name, body, kind="workflow"):
     Path(f"{name}.yaml").write_text(f"{kind}: {name}\n{body}")
     return f"{name}.yaml"
@@ -55,7 +47,6 @@ def published(client):
     return {each.name: each.version for each in [*client.workflows(), *client.services()]}
 
 
-@both_releases
 def test_all_faulty_files_are_named_and_nothing_is_published(grampus, client):
     grampus("service", "apply", write("taken", "shell: serve", "service"))
     grampus("workflow", "apply", write("outer", "tasks: {a: {workflow: loop}}"))
@@ -83,7 +74,6 @@ def test_all_faulty_files_are_named_and_nothing_is_published(grampus, client):
     assert grampus("workflow", "apply", *files[:2])[:2] == (0, "good 1\npooled 1\n")
 
 
-@both_releases
 def test_every_way_to_apply_is_all_or_nothing(grampus, client):
     file = write("top", f"{POOLED}  b: {{workflow: sub}}\n---\nworkflow: sub\n{PLAIN}")
     assert grampus("run", "start", file)[0] == 4
@@ -104,24 +94,6 @@ def test_invalid_definitions_and_refusals_are_reported_together(grampus, client)
         assert text in err
 
 
-@pytest.mark.parametrize("node", [7], indirect=True)
-def test_an_old_cluster_that_stops_half_way_says_what_is_published(grampus, client):
-    grampus("service", "apply", write("b", "shell: x\nreplicas: 2", "service"))
-    crowded = write("b", "shell: x\nexclusive: true", "service")
-    code, _, err = grampus("workflow", "apply", write("a", PLAIN), crowded, write("c", PLAIN))
-    assert (code, published(client)) == (4, {"a": 1, "b": 1})
-    assert err.startswith("error: b.yaml:1: b is exclusive")
-    assert err.endswith("  published: a v1\n  not published: b, c\n")
-
-
-@pytest.mark.parametrize("node", [4], indirect=True)
-def test_a_needed_apply_version_is_checked_first(grampus, client):
-    code, _, err = grampus("workflow", "apply", write("good", PLAIN), write("pooled", POOLED))
-    assert (code, published(client)) == (4, {})
-    assert err.startswith("error: pooled.yaml:1: this workflow needs")
-
-
-@both_releases
 def test_workflows_refer_to_each_other_in_any_order(grampus, client):
     files = [
         write("c", f"schedule: {{after: b}}\n{PLAIN}"),

@@ -145,22 +145,6 @@ def test_the_routing_key_of_pagerduty_is_secret(node, put, capsys, url):
     assert "integration key" in put("pagerduty")[1]
 
 
-@pytest.mark.parametrize("node", [7], indirect=True)
-def test_what_released_servers_cannot_read_waits_for_their_upgrade(node, put):
-    for arguments, data in [
-        (["teams"], b"http://127.0.0.1:1/x"),
-        (["discord"], b"http://127.0.0.1:1/x"),
-        (["pagerduty"], KEY.encode()),
-        (["redis://a:1,b:2"], b""),
-        ([*MAIL, "--to", "Ops Team <a@example.org>"], b""),
-    ]:
-        code, errors = put(*arguments, data=data)
-        assert (code != 0, "newe" in errors) == (True, True)
-    with pytest.raises(SecretMissing):
-        fields(node)
-    assert put(*MAIL, "--to", "a@example.org, b@example.org")[0] == 0
-
-
 @pytest.mark.parametrize(
     ("url", "template", "text"),
     [

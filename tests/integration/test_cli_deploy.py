@@ -269,15 +269,3 @@ def test_dates_are_accepted_and_follow_a_rename_and_a_prune(grampus):
     assert "it gets its 3 dates back" in grampus("deploy --prune --yes")
     grampus("workflow rollback ods --to 1")
     assert "nothing to do" in grampus(backfill)
-
-
-def test_a_cluster_that_is_too_old_for_format_3_says_so(tmp_path, monkeypatch, capsys):
-    with found(tmp_path, monkeypatch, version=13):
-        call = caller(capsys)
-        call("init", str(shop := tmp_path / "shop"))
-        (shop / "workflows/plain.yaml").write_text(PLAIN.format("plain"))
-        for command in (["deploy", str(shop)], ["workflow", "apply", str(shop / "workflows")]):
-            code, _, error = call(*command)
-            assert code != 0
-            assert "needs `format: 3`, which the cluster does not support: install" in error
-            assert "nothing was published" in error

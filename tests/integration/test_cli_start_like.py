@@ -10,7 +10,7 @@ import pytest
 from cli_node import Call, Node, Puppet, all_succeed, caller, found
 
 from grampus.domain.workflow import Param, Shell, Task, Workflow
-from grampus.errors import InvalidInput, Problem
+from grampus.errors import InvalidInput
 from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
 from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
@@ -152,20 +152,6 @@ def test_a_refused_start_publishes_nothing(node: Node, grampus: Call, tmp_path: 
     plain = grampus("run", "start", "outer", "-p", "region=north")[1].strip()
     code, _, err = grampus("run", "start", str(file), "--like", plain)
     assert code == 0, err
-
-
-def test_a_server_that_is_too_old_for_it_is_named(
-    node: Node, grampus: Call, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    run = grampus("run", "start", "etl")[1].strip()
-
-    def refuse(*_: object) -> None:
-        raise InvalidInput([Problem("needs `from`", field="like")])
-
-    monkeypatch.setattr(Client, "_submit", refuse)
-    code, _, err = grampus("run", "start", "--like", run)
-    assert (code, "install the newest Grampus on every server" in err) == (4, True)
-    assert grampus("run", "start", "--like", run, "--from", "load")[0] == 2
 
 
 def test_the_retry_of_a_single_task_has_a_dry_run(node: Node, grampus: Call) -> None:

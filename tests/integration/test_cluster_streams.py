@@ -13,10 +13,10 @@ from stream_nodes import streaming
 from grampus.cluster import blob_upload
 from grampus.cluster.streams import client, detours, grants, movers
 from grampus.cluster.streams.client import Remote, StreamClient
-from grampus.consensus.membership.status import MemberLoad, advice_on_streams, advice_on_version
+from grampus.consensus.membership.status import MemberLoad, advice_on_streams
 from grampus.errors import InvalidInput, NotFound, NotLeader, Refused, ServerUnreachable
 from grampus.ids import content_hash
-from grampus.protocol import GetBlob, OpenStream, PutBlob
+from grampus.protocol import OpenStream
 from grampus.rpc.tls import NodeTls
 from grampus.scheduler.workers import blob_handler
 from grampus.server.maintenance import blob_replication
@@ -293,13 +293,8 @@ async def test_streams_are_limited_and_unused_tickets_expire(tmp_path, monkeypat
 
 
 @looped
-async def test_earlier_releases_use_pieces(tmp_path):
+async def test_a_server_without_streams_uses_pieces(tmp_path):
     async with streaming(tmp_path) as (worker, leader):
-        await leader.answer(PutBlob(HASH, 0, DATA, True, SIZE), name="writer")
-        assert (await leader.answer(GetBlob(HASH, 0), name="reader")).data == DATA
-        await leader.answer(GetBlob(leader.store.put(b"small"), 0), name="other")
-        assert [*leader.detours()] == ["worker reader", "worker writer"]
-        leader.store.path(HASH).unlink()
         leader.handlers["worker"].streams = None
         await there_and_back(worker, leader)
         assert leader.wire.connections == 0
@@ -320,11 +315,3 @@ def test_the_status_names_the_nodes_that_cannot_stream():
     assert "worker w1 with a (the connection was closed)." in advice
     assert advice.startswith("In the last hour")  # The cause may have been fixed since.
     assert advice_on_streams(rows[1:], loads.get) == []
-
-
-@pytest.mark.parametrize(("version", "is_slower"), [(0, False), (10, True), (11, False)])
-def test_the_status_says_that_an_older_server_cannot_stream(version, is_slower):
-    versions = {"a": 12, "b": version}
-    rows = [SimpleNamespace(name=n, role="voter", apply_version=v) for n, v in versions.items()]
-    (advice,) = advice_on_version(rows, 10, ("b",))
-    assert ("slower path" in advice) == is_slower

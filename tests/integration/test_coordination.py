@@ -24,7 +24,6 @@ from grampus.errors import (
     InvalidInput,
     LockLost,
     Overloaded,
-    Problem,
     Refused,
     ServerUnreachable,
     Unauthorized,
@@ -440,15 +439,6 @@ def test_a_write_is_not_repeated_once_the_servers_have_forgotten_it(client, wire
             writes.flush()
     assert [each.may_be_applied for each in unsent.value.writes] == [True]
     assert client.kv.get("/q").version == 3
-
-
-def test_a_queue_says_that_the_server_is_too_old(wire):
-    def refuse():
-        raise InvalidInput([Problem("there is no such field", field="sequence")])
-
-    wire.after_txn = refuse
-    with pytest.raises(WritesNotSent, match="newest Grampus"), wire.kv.queue() as writes:
-        writes.put("/q", "1")
 
 
 def test_a_late_copy_of_a_numbered_request_is_refused(client):

@@ -1,29 +1,24 @@
-"""Tests a client against a server of the previous release."""
+"""Tests clients and servers of different releases."""
 
 from __future__ import annotations
 
-from urllib.parse import parse_qs, urlsplit
+from pathlib import Path
 
 import pytest
-from typer.testing import CliRunner
 
-from grampus.cli.service.commands import app
-from grampus.domain.workflow import Task, Wait, Workflow
+from grampus.domain.definition.version import DEFINITIONS_VERSION, OLDEST_DEFINITIONS
+from grampus.domain.workflow import Service, Shell, Task, Workflow
 from grampus.errors import InvalidInput, VersionMismatch
+from grampus.http_client.transport import USER_AGENT
 from grampus.sdk.loading.load import Loaded
+from tests.integration.api_node import play
+from tests.integration.api_team import upgrade
 from tests.integration.scripted_server import client_of, serving
 
-WAITS = Loaded(Workflow("w", (Task("a", Wait(file="/in/a", strict=True)),)), None, "w.yaml")
-REQUESTS = {
-    "this workflow needs strict waits,": lambda client: client.submit_trial(WAITS),
-    "the newest": lambda client: client.backfills.preview("w", "2026-01-01", reverse=True),
-    "newest tick": lambda client: client.backfills.start("w", "2026-01-01", reverse=True),
-    "scheme stripe": lambda client: client.put_hook("h", "stripe"),
-    "kind teams": lambda client: client.connections.put("t", "https://a.example", kind="teams"),
-    "names in mail": lambda client: client.connections.put(
-        "m", "smtp://a.example", sender="Bot <b@a.example>", to="c@a.example"
-    ),
-}
+RUN = "k3v7x2m4q7ab"
+EXPOSED = Loaded(
+    Workflow("w", (Task("w", Shell("serve")),), service=Service(exposed=True)), None, Path("w.yaml")
+)
 
 
 def server_at(version):
@@ -36,30 +31,46 @@ def server_at(version):
     return answer
 
 
-@pytest.mark.parametrize("said", REQUESTS)
-def test_a_request_that_the_server_is_too_old_for_says_so(said, tmp_path, monkeypatch):
+@pytest.mark.parametrize("count", [1, 2])
+def test_a_definition_that_the_server_is_too_old_for_says_so(count, tmp_path, monkeypatch):
     with serving() as script, client_of(script, tmp_path, monkeypatch) as client:
-        script.answer = server_at(7)
-        with pytest.raises(VersionMismatch, match=f"{said}.* install the newest Grampus"):
-            REQUESTS[said](client)
+        script.answer = server_at(OLDEST_DEFINITIONS)
+        with pytest.raises(VersionMismatch, match="install the newest Grampus"):
+            client.apply_all([EXPOSED] * count)
+        script.answer = server_at(DEFINITIONS_VERSION)
         with pytest.raises(InvalidInput):
-            client.put_hook("h", "nonsense")
-        script.answer = server_at(8)
-        with pytest.raises(InvalidInput):
-            REQUESTS[said](client)
+            client.apply_all([EXPOSED] * count)
 
 
-@pytest.mark.parametrize("version", [7, 8])
-def test_service_open_makes_a_link_that_the_server_can_read(version, tmp_path, monkeypatch):
-    from grampus.cli.service import browser
+def test_the_last_run_can_be_changed_on_a_server_that_knows_no_own_runs(tmp_path, monkeypatch):
+    def answer(request):
+        if "own=" in request.path:
+            request.json(422, {"detail": "there is no query parameter `own`"})
+        else:
+            request.json(200, {"id": RUN})
 
-    with serving() as script:
-        script.answer = server_at(version)
-        monkeypatch.setenv("GRAMPUS_STATE", str(tmp_path))
-        monkeypatch.setenv("GRAMPUS_TOKEN", "t0k")
-        monkeypatch.setattr(browser, "_find_gateways", lambda _, found, name: (found, 1_000))
-        done = CliRunner().invoke(app, ["open", "files", "--no-browser", "--server", script.url])
-    link = parse_qs(urlsplit(done.stdout.strip()).query)
-    assert link["next"] == ["/services/files/"]
-    assert link["code"][0].startswith("files~") == (version == 8)
-    assert ("do not share" in done.stderr) == (version == 7)
+    with serving() as script, client_of(script, tmp_path, monkeypatch) as client:
+        script.answer = answer
+        assert client._id_to_change("last") == RUN
+
+
+def test_only_clients_from_before_the_previous_release_are_refused(tmp_path):
+    sender = {"Grampus-Run": "none", "Grampus-Author": "ann", "Accept-Encoding": "identity"}
+    unnumbered = sender | {"User-Agent": "grampus"}
+    names = USER_AGENT, "grampus/10", "grampus/x", "curl/8", ""
+    accepted = [
+        *(sender | {"User-Agent": name} for name in names),
+        unnumbered | {"Accept-Encoding": "gzip, deflate"},
+        unnumbered | {"Grampus-Run": ""},
+        unnumbered | {"Grampus-Author": ""},
+    ]
+
+    async def scenario(node):
+        root = await upgrade(node)
+        for headers in accepted:
+            await root.do("GET", "/workflows", headers=headers)
+        for headers in (unnumbered, {"User-Agent": "grampus/9"}):
+            answer = await root.send("GET", "/workflows", headers=headers)
+            assert (answer.status_code, "pip install --upgrade" in answer.text) == (409, True)
+
+    play(tmp_path, scenario)

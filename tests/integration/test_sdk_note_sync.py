@@ -10,7 +10,7 @@ from cli_node import found
 
 from grampus.domain.note_path import NOTE_LIMIT
 from grampus.domain.note_sync import Edit
-from grampus.errors import InvalidInput, NotFound, Refused, VersionMismatch
+from grampus.errors import InvalidInput, NotFound, Refused
 from grampus.ids import content_hash
 from grampus.sdk.client import Client
 from grampus.storage.blob_store import LocalBlobStore
@@ -112,19 +112,3 @@ def test_programs_stop_before_people(node, notes, monkeypatch):
     with pytest.raises(Refused, match="almost full"):
         notes.sync.upload_many([b"f"])
     notes.put("more", b"f", replace=True)
-
-
-@pytest.mark.parametrize("node", [7], indirect=True)
-def test_a_cluster_before_version_8(node):
-    with Client() as client:
-        sync = client.notes.sync
-        for request in (
-            lambda: sync.changes(""),
-            lambda: sync.change([save("a", b"x")], author="ann"),
-            lambda: sync.fetch(["0" * 64]),
-            lambda: sync.download("0" * 64, io.BytesIO()),
-            lambda: sync.upload(io.BytesIO(b"x")),
-            lambda: sync.upload_many([b"x"]),
-        ):
-            with pytest.raises(VersionMismatch, match="need a newer version"):
-                request()

@@ -13,11 +13,10 @@ import threading
 from contextlib import ExitStack, closing
 
 import pytest
-from cli_node import TOKEN, found
+from cli_node import found
 
 from grampus.domain import note_path
-from grampus.domain.copy_status import COPIES_VARIABLE, Question, Replaced
-from grampus.domain.workbench import InterpreterSetup
+from grampus.domain.copy_status import Question, Replaced
 from grampus.errors import Refused, ServerUnreachable
 from grampus.sdk.client import Client
 from grampus.tasks.notebook.working_copy import cleanup, disk, journal, keeper, places, rules
@@ -27,7 +26,6 @@ from grampus.tasks.notebook.working_copy.places import folder_copy, list_upload,
 from grampus.tasks.notebook.working_copy.sender import CROWDED, NOT_SAVED
 from grampus.tasks.notebook.working_copy.store import PerThread
 from grampus.tasks.notebook.working_copy.task_copy import task_copy
-from grampus.workbench.interpreter_files import InterpreterFiles
 from grampus.worker.staging.unused_copies import NotebookCopies
 from tests.support.processes.working_copy_race import race
 
@@ -611,20 +609,6 @@ def test_a_cell_waits_for_a_download_until_it_is_interrupted(notes, kept_copy, m
     store.go.set()
     running.stop()
     assert on_disk(copy.root).keys() == saved(notes).keys() == {"p/large", "p/last"}
-
-
-def test_older_clusters_and_workers_give_an_empty_folder_and_the_reason(tmp_path, monkeypatch):
-    with found(tmp_path, monkeypatch, version=7) as node:
-        monkeypatch.setenv("GRAMPUS_API", node.url)
-        monkeypatch.setenv("GRAMPUS_API_CREDENTIAL", TOKEN)
-        monkeypatch.setattr(journal, "syncfs", lambda fd: None)
-        for copies, reason in (("", "this worker is older"), (tmp_path / "c", "every server")):
-            monkeypatch.setenv(COPIES_VARIABLE, str(copies))
-            files = InterpreterFiles(InterpreterSetup(note="p/n.ipynb"))
-            asyncio.run(files.open())
-            assert (files.copy, str(files.folder)) == (None, os.getcwd())
-            assert "empty folder" in files.status.off
-            assert reason in files.status.off
 
 
 def test_no_edit_is_lost_in_a_race_with_kills(shared_notes, notes, tmp_path):

@@ -7,7 +7,6 @@ from msgspec.structs import replace
 
 from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.domain.health import work_rules
-from grampus.domain.training.booking import Gpu
 from grampus.domain.workflow import Resources, Retry, Schedule, Shell, Task, Workflow
 from grampus.ledger.alerts.commands import AddAlertRule, MuteAlerts
 from grampus.ledger.bucket.commands import ReportBucket, SetBucket
@@ -272,21 +271,3 @@ def test_an_ephemeral_or_removed_worker_is_not_missed(fleet, reason):
     assert fleet.after(25) == [("worker_unreachable", "w1")]
     fleet.db.execute(reason)
     assert fleet.after(6) == []
-
-
-@pytest.mark.parametrize("fleet", [10], indirect=True)
-def test_a_cluster_with_older_servers_keeps_its_earlier_alerts(fleet, reported):
-    gpus = tuple(Gpu(f"GPU-{n}", n, "H100", 1, "broken", problem="lost") for n in range(2))
-    reported.update(gpus=gpus)
-    assert fleet.after(20) == [("broken_gpu", "w1/0"), ("broken_gpu", "w1/1")]
-    reported.update(trouble="full")
-    fleet.after(70)
-    fleet.kill_worker()
-    fleet.after(290)
-    assert len(fleet.alerts()) == 2
-    fleet.after(60)
-    assert [text.removeprefix("worker w1 (group default) ") for text in fleet.alerts()] == [
-        "cannot use GPU 0, 1: lost",
-        "can't run tasks: full",
-        "has been unreachable for 5 minutes",
-    ]

@@ -14,12 +14,11 @@ from grampus.cli.options import Connect, confirm
 from grampus.cli.output import escape, note
 from grampus.config import read_listen
 from grampus.domain.secrets.connection import ConnectionKind, put_arguments
-from grampus.errors import GrampusError, NotFound, Refused, VersionMismatch
+from grampus.errors import GrampusError, NotFound, Refused
 
 if TYPE_CHECKING:
     from grampus.config import Config
     from grampus.sdk.answers import ConnectionInfo, SecretInfo
-    from grampus.sdk.answers.secrets import VariableInfo
     from grampus.sdk.client import Client
 
 #: Timeout in seconds for the answers of one other server.
@@ -32,7 +31,7 @@ def delete_locked(connect: Connect, yes: bool) -> None:
     with connect() as client:
         secrets = [each for each in client.secrets.list() if each.locked]
         connections = [each for each in client.connections.list() if each.locked]
-        variables = [each for each in _list_variables(client) if each.locked]
+        variables = [each for each in client.variables.list() if each.locked]
         if not (secrets or connections or variables):
             note("no secret and no connection is locked: nothing was changed")
             return
@@ -66,13 +65,6 @@ def delete_locked(connect: Connect, yes: bool) -> None:
         print(command)
 
 
-def _list_variables(client: Client) -> list[VariableInfo]:
-    try:
-        return client.variables.list()
-    except (NotFound, VersionMismatch):
-        return []  # The server is of an earlier release.
-
-
 def _delete(delete: Callable[..., None], found: Sequence[SecretInfo | ConnectionInfo]) -> int:
     """Deletes the items, except those that another user has replaced or deleted since they were
     listed. Returns the number of deleted items."""
@@ -100,7 +92,8 @@ def _check_other_servers(client: Client, config: Config) -> None:
         try:
             with Client(config=other, timeout=TIMEOUT_S) as another:
                 items: list[SecretInfo | ConnectionInfo] = [
-                    *another.secrets.list(), *another.connections.list(), *_list_variables(another)
+                    *another.secrets.list(), *another.connections.list(), 
+                    *another.variables.list(),
                 ]  # fmt: skip
         except GrampusError as error:
             raise Refused(

@@ -33,7 +33,7 @@ def publish(client: Client, loaded: Sequence[Loaded], hint: str = "") -> list[Ap
     one if it has a new version."""
     before = [_before(client, each) for each in loaded]
     answers = client.apply_all(loaded)
-    with suppress(GrampusError):  # They are published anyway, and older clusters keep no origins.
+    with suppress(GrampusError):  # They are published anyway.
         client._record_origins(loaded, answers)
     for each, was, applied in zip(loaded, before, answers, strict=True):
         if each.workflow.service is None:

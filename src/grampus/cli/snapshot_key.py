@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from grampus.cli.output import note
-from grampus.errors import NotFound, Refused
+from grampus.errors import Refused
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import ConnectionInfo, SecretInfo
@@ -22,13 +22,10 @@ def save_with_key(client: Client, file: Path) -> tuple[int, bool]:
     if _version_of(key) != before:
         note(f"{key} opens the secrets in it: store that file separately")
         return size, False
-    try:
-        items: list[SecretInfo | ConnectionInfo] = [
-            *client.secrets.list(),
-            *client.connections.list(),
-        ]
-    except NotFound:  # A server of an earlier release.
-        return size, False
+    items: list[SecretInfo | ConnectionInfo] = [
+        *client.secrets.list(),
+        *client.connections.list(),
+    ]
     return size, any(item.locked for item in items)
 
 

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 
 from grampus.cluster.streams.jobs import STREAM_BYTES
-from grampus.domain.run import IN_MEMORY_LIMIT
-from grampus.errors import ProtocolError, Refused
+from grampus.errors import ProtocolError
 from grampus.protocol import BlobPiece, HasBlob, Message, PutBlob
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.blob_threads import on_blob_thread
@@ -36,12 +35,10 @@ async def upload_blob(
     if found.size >= 0:
         return
     size = await on_blob_thread(blobs.size, hash)
-    if found.received < 0 and size > IN_MEMORY_LIMIT:
-        raise Refused(f"a server takes only {IN_MEMORY_LIMIT >> 20} MiB until you upgrade it")
     offset, last = max(found.received, 0), False
     while not last:
         data = await on_blob_thread(blobs.read, hash, offset, piece_bytes)
         last = not data or offset + len(data) >= size
-        await request(PutBlob(hash, offset, data, last, size, knows_streams=True))
+        await request(PutBlob(hash, offset, data, last, size))
         offset += len(data)
         on_sent(offset)

@@ -1,7 +1,7 @@
 """Finds a text in the pieces of a log, which are masked already.
 
 A worker does this beside its files, so that only matching lines cross the network. A server does
-it for whole pieces: those of copies, and those of workers of earlier releases.
+it for the whole pieces of copies.
 
 A position is all the state of a search. The next piece begins with the line that this one has left
 incomplete. A line that is longer than a piece counts as several, which overlap so that each

@@ -16,12 +16,10 @@ from functools import lru_cache
 
 from msgspec.structs import replace
 
-from grampus.domain.flow.downgrade import without_new_marks
 from grampus.domain.graph import references_of, templated_fields
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import is_simple, is_template, texts_in
 from grampus.domain.workflow import (
-    Notebook,
     Param,
     Python,
     Schedule,
@@ -50,29 +48,6 @@ def with_strict_rules(workflow: Workflow) -> Workflow:
         ),
         schedule=workflow.schedule and _strict_schedule(workflow.schedule),
         schedules={name: _strict_schedule(each) for name, each in workflow.schedules.items()},
-    )
-
-
-def without_marks(workflow: Workflow) -> Workflow:
-    """Returns `workflow` without the fields that loaders and servers set by themselves. Clients of
-    earlier releases can read the result if its author has used nothing new."""
-
-    def plain_task(task: Task) -> Task:
-        if isinstance(task.action, Wait):
-            task = replace(task, action=replace(task.action, strict=False))
-        if isinstance(task.action, Notebook) and task.action.folder == "read":
-            task = replace(task, action=replace(task.action, folder=None))
-        return replace(task, strict=False)
-
-    def plain_schedule(schedule: Schedule) -> Schedule:
-        return replace(schedule, strict=False, inherits_tz=False)
-
-    workflow = without_new_marks(workflow)
-    return replace(
-        workflow,
-        tasks=tuple(map(plain_task, workflow.tasks)),
-        schedule=workflow.schedule and plain_schedule(workflow.schedule),
-        schedules={name: plain_schedule(each) for name, each in workflow.schedules.items()},
     )
 
 

@@ -853,12 +853,6 @@ def called_by(workflow: Workflow) -> list[str]:
     return sorted({each.name for each in actions if isinstance(each, StartWorkflow) and each.call})
 
 
-def without_calls(workflow: Workflow) -> Workflow:
-    """Turns calls into starts by name, for programs before apply version 10."""
-    tasks = (
-        replace(task, action=StartWorkflow(task.action.name, task.action.params))
-        if isinstance(task.action, StartWorkflow)
-        else task
-        for task in workflow.tasks
-    )
-    return replace(workflow, tasks=tuple(tasks), tested_params=())
+def stores_arguments(task: Task) -> bool:
+    """Returns True for the task that a dynamic workflow gets if it can call other workflows."""
+    return task.dynamic == "called" and task.action == Python(RESULT_CALL)

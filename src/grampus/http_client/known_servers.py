@@ -1,7 +1,7 @@
 """What a running client has learned about the servers of its cluster.
 
 A client says where its connection leads, and a server that it has reached directly responds with
-the addresses of all members (`api/http/server_list.py`). Earlier releases ignore both headers.
+the addresses of all members (`api/http/server_list.py`).
 A learned address gets the token only if it is checked like the address that has named it.
 """
 

@@ -1,6 +1,6 @@
 """Uploads and downloads that continue where a gap in the connection has stopped them.
 
-`api/requests/resumed_bodies.py` describes the protocol. An earlier server gets everything again.
+`api/requests/resumed_bodies.py` describes the protocol.
 """
 
 from __future__ import annotations

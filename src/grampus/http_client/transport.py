@@ -58,8 +58,7 @@ from grampus.http_client.problems import (
 )
 from grampus.system.portable import BINARY, IS_WINDOWS, NO_FOLLOW
 
-#: Has the apply version of the definitions that it can read. Earlier releases send
-#: `grampus/10`, `grampus` or nothing.
+#: Has the apply version of the definitions that it can read (`api/http/old_clients.py`).
 USER_AGENT = "grampus/15"
 #: Total time for which one request waits for overloaded servers by default.
 MAX_OVERLOAD_WAIT_MS = 30_000

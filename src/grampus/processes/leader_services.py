@@ -40,7 +40,7 @@ from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.workers.kept_attempts import advice_on_kept
-from grampus.ledger.runs.queries.workers.worker_sessions import present_workers, slots_of_ended
+from grampus.ledger.runs.queries.workers.worker_sessions import slots_of_ended
 from grampus.ledger.services.queries.requests import list_retiring
 from grampus.ledger.services.queries.services import list_endpoints, list_wanted
 from grampus.ledger.services.queries.views import EndpointView, ScaledService
@@ -368,7 +368,6 @@ class LeaderServices:
                     lambda: self._all_blobs,
                     lambda *commands: self.leadership.propose_reports(*commands),
                     self._work_delays,
-                    lambda known: self.workers.all_know(known, present_workers(queries.database)),
                 ),
                 WaitDriver(self.proposer, connections.run_readers, self.clock),
                 WakeDriver(self.proposer, connections.run_readers, self.clock),

@@ -1,5 +1,5 @@
 """What a worker and the leader add to `HasBlob`, `GetBlob` and `BlobPiece`, so that a blob passes
-directly between the worker and the bucket. Earlier releases ignore it, and send the blob itself."""
+directly between the worker and the bucket."""
 
 from __future__ import annotations
 

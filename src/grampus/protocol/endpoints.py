@@ -1,8 +1,7 @@
 """Messages about endpoints, which are tasks that serve requests on a port.
 
 A worker sends `Health` after each change, and for all endpoints after each registration, until the
-change is acknowledged. It never sends `Health` to a server of an older release, because such a
-server starts no endpoints.
+change is acknowledged.
 """
 
 from __future__ import annotations
@@ -61,7 +60,7 @@ class HealthAck(Struct, frozen=True, array_like=True, tag="health-ack"):
     done: list[tuple[int, int]]
 
 
-#: The lane on which a worker offers its relay. Servers of earlier releases refuse it.
+#: The lane on which a worker offers its relay.
 CALLBACKS = "callbacks"
 
 

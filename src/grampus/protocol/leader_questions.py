@@ -82,8 +82,7 @@ class ConnectedWorkersResponse(Struct, frozen=True, array_like=True, tag="presen
     """The answer to a GetConnectedWorkers."""
 
     workers: list[ConnectedWorker]
-    #: `domain.resources.room.Room` as msgpack; empty if it was not asked for, and from a server
-    #: of an earlier release.
+    #: `domain.resources.room.Room` as msgpack; empty if it was not asked for.
     room: bytes = b""
 
 

@@ -86,13 +86,11 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     site: Annotated[str, Meta(max_length=255)] = ""
     #: True has the effect of `Drain`, and False undoes it.
     draining: bool = False
-    #: True if it answers the requests in `visits`.
-    takes_visits: bool = False
+    takes_visits: bool = True
     takes_pins: bool = True
     #: Files that tasks wrote in these times may be incomplete, so the leader warns their runs.
     power_cuts: Annotated[tuple[UnsyncedTime, ...], Meta(max_length=MAX_POWER_CUTS)] = ()
-    #: True if it answers `GetDiagnostics`.
-    gives_diagnostics: bool = False
+    gives_diagnostics: bool = True
     takes_member_files: bool = True
     #: Its level (`domain.access.isolation`), and what is missing, with the remedy.
     isolation: str = "none"
@@ -114,14 +112,12 @@ class Registered(Struct, frozen=True, array_like=True, tag="registered"):
     servers: tuple[str, ...] = ()
     #: True if the servers keep copies of the output of attempts, which the worker sends in PutLogs.
     keeps_logs: bool = False
-    #: True if the server answers FindDeleted.
-    finds_deleted: bool = False
+    #: Only workers of 0.7 read this field, and the others that are always True.
+    finds_deleted: bool = True
     #: As in `Pong`.
     workers: Count = 0
-    #: True if the servers keep copies of the metrics of attempts, as a third stream of their logs.
-    keeps_metrics: bool = False
-    #: True if the server answers Drain.
-    drains: bool = False
+    keeps_metrics: bool = True
+    drains: bool = True
     #: The URLs of the API of the servers that are alive, for attempts that are already running.
     api: tuple[str, ...] = ()
 
@@ -146,14 +142,12 @@ class Pong(Struct, frozen=True, array_like=True, tag="pong"):
     that this server leads. The leases of all attempts of the worker restart at the moment when the
     worker sent that Ping."""
 
-    #: Number of workers that are connected to the leader; 0 from earlier releases. Workers set
-    #: their pace by it (`domain.cluster.pace`). If it is not 0, the server also answers KeysRequest
-    #: on the control connection, and sends `OpenBulk` when it needs a bulk connection.
+    #: Number of workers that are connected to the leader. Workers set their pace by it
+    #: (`domain.cluster.pace`).
     workers: Count = 0
-    #: The leader's wall time in ms; 0 from earlier releases.
+    #: The leader's wall time in ms.
     now: int = 0
-    #: As in `Registered`, because servers are replaced while a registration lasts. Empty from
-    #: earlier releases.
+    #: As in `Registered`, because servers are replaced while a registration lasts.
     servers: tuple[str, ...] = ()
 
 
@@ -177,8 +171,8 @@ class Load(Struct, frozen=True, array_like=True, tag="load"):
     #: Numbers of attempts that did not end after KILL. They still use their slots.
     stuck: tuple[int, ...] = ()
     #: Environments by `domain.definition.requirements.environment_key`, and models by
-    #: `model_key`; None from an earlier release.
-    environments: dict[str, EnvironmentState] | None = None
+    #: `model_key`.
+    environments: dict[str, EnvironmentState] = {}
     #: What attempts that have not started yet wait for, by the number of the attempt: an
     #: environment, or the files of a model. Also why the output of an ended one is not stored.
     preparing: dict[int, str] = {}
@@ -245,7 +239,7 @@ class Left(Struct, frozen=True, array_like=True, tag="left"):
     """Confirms that the session has ended."""
 
 
-#: `Hello.lane` of the connection for these messages. Earlier releases refuse it.
+#: `Hello.lane` of the connection for these messages.
 PASSAGES = "passages"
 #: The `OpenPassage.target` that stands for the API of the server that is asked.
 OWN_API = "api"

@@ -25,7 +25,7 @@ class ReadLog(Struct, frozen=True, array_like=True, tag="read-log"):
     #: True if the answer shall have `times`.
     times: bool = False
     #: Asks for `found` in place of `data`: at most `max_lines` lines that contain this text. The
-    #: search may cover many pieces of `limit` bytes. Copies and earlier releases ignore it.
+    #: search may cover many pieces of `limit` bytes. Copies ignore it.
     find: bytes = b""
     max_lines: int = 0
 
@@ -109,8 +109,8 @@ class PutBlob(Struct, frozen=True, array_like=True, tag="put-blob"):
     last: bool
     #: Size of the whole blob, for which the receiver books room; 0 if the sender does not say.
     size: int = 0
-    #: False from earlier releases.
-    knows_streams: bool = False
+    #: Only servers of 0.7 read this field.
+    knows_streams: bool = True
 
 
 class PutBlobs(Struct, frozen=True, array_like=True, tag="put-blobs"):

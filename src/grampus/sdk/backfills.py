@@ -6,7 +6,6 @@ import os
 import time
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager
 from datetime import date
 from typing import Any, Literal
 
@@ -17,7 +16,6 @@ from grampus.ids import BACKFILL_PREFIX, run_id
 from grampus.sdk.answers import Backfill, BackfillPreview
 from grampus.sdk.http.documents import Documents
 from grampus.sdk.http.naming import segment
-from grampus.sdk.http.versions import needing
 from grampus.sdk.http.waiting import RepeatedRead
 from grampus.sdk.tracing.param_values import param_json
 
@@ -26,8 +24,6 @@ Only = Literal["missing", "failed", "all", "outdated"]
 INTERVAL_S = 1.0
 #: How long the server may need to plan the repair of 100,000 ticks, in seconds.
 _PLANNING_S = 300
-_OUTDATED = "outdated dates need apply version 11"
-_REVERSE = "this backfill runs the newest tick first"
 
 
 class _Started(msgspec.Struct):
@@ -101,8 +97,7 @@ class Backfills:
             "id": id or BACKFILL_PREFIX + run_id(os.urandom(8)),
         }
         body |= _repair_fields(tasks, from_failure, without_run, dependents, look_ahead)
-        with self._needing(body):
-            started = self._api.post("/backfills", _Started, body, work=_work(body))
+        started = self._api.post("/backfills", _Started, body, work=_work(body))
         for text in started.warnings:
             warnings.warn(text, stacklevel=2)
         return self.show(started.id)
@@ -132,8 +127,7 @@ class Backfills:
         body = _body(workflow, first, last, params, only, version, reverse)
         body |= _repair_fields(tasks, from_failure, without_run, dependents, look_ahead)
         body |= {"since": since} if since else {}
-        with self._needing(body):
-            return self._api.post("/backfills:preview", BackfillPreview, body, work=_work(body))
+        return self._api.post("/backfills:preview", BackfillPreview, body, work=_work(body))
 
     def accept(
         self,
@@ -156,11 +150,8 @@ class Backfills:
         """
         body: dict[str, Any] = {"workflow": workflow, "dependents": dependents, "dry_run": dry_run}
         body |= {name: _text(end) for name, end in (("first", first), ("last", last)) if end}
-        needs = 11, _OUTDATED
-        if only != "outdated":  # Older servers refuse the field.
-            body["only"], needs = only, (12, "dates that were done elsewhere need apply version 12")
-        with needing(self._api, *needs):
-            return self._api.post("/backfills:accept", BackfillPreview, body, work=_PLANNING_S)
+        body["only"] = only
+        return self._api.post("/backfills:accept", BackfillPreview, body, work=_PLANNING_S)
 
     def show(self, id: str) -> Backfill:
         """Returns a backfill with its first failed ticks. Raises NotFound."""
@@ -203,15 +194,6 @@ class Backfills:
             time.sleep(min(left, INTERVAL_S))
         return view
 
-    def _needing(self, body: Mapping[str, Any]) -> AbstractContextManager[None]:
-        if "look_ahead" in body or "since" in body:
-            return needing(self._api, 14, "a repair that looks ahead needs apply version 14")
-        if body.get("only") == "outdated":
-            return needing(self._api, 11, _OUTDATED)
-        if _is_repair(body):
-            return needing(self._api, 10, "a backfill of selected tasks needs apply version 10")
-        return needing(self._api, 8, _REVERSE if "reverse" in body else "")
-
     def _steer(self, id: str, action: str) -> Backfill:
         answer = self._api.post(f"/backfills/{segment(id)}/{action}", _Named)
         return self.show(answer.id)
@@ -237,7 +219,7 @@ def _body(
         "params": param_json(dict(params or {})),
         "only": only,
         "version": version,
-        "reverse": reverse or None,  # Older servers refuse the field.
+        "reverse": reverse,
     }
     return {name: value for name, value in body.items() if value is not None}
 
@@ -249,7 +231,7 @@ def _repair_fields(
     dependents: bool,
     look_ahead: bool,
 ) -> dict[str, Any]:
-    """Leaves out the defaults, because older servers refuse these fields."""
+    """Leaves out the defaults, so that `_is_repair` can tell."""
     fields = {
         "tasks": [tasks] if isinstance(tasks, str) else list(tasks),
         "from_failure": from_failure,

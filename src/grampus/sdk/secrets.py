@@ -5,16 +5,12 @@ from __future__ import annotations
 
 import builtins
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from typing import Any
 
 import msgspec
 
 from grampus.domain.secrets.backup_key import read_backup_key
 from grampus.domain.secrets.connection import (
-    NEWER_VERSION,
-    ConnectionKind,
-    describe_newer,
     kind_of_url,
 )
 from grampus.domain.secrets.secret import check_value
@@ -23,7 +19,6 @@ from grampus.http_client.transport import Transport
 from grampus.sdk.answers.secrets import ConnectionInfo, SecretInfo
 from grampus.sdk.http.documents import API, Documents
 from grampus.sdk.http.naming import segment
-from grampus.sdk.http.versions import needing
 
 SECRETS, CONNECTIONS = "/secrets", "/connections"
 
@@ -172,11 +167,7 @@ class Connections(_Items):
         fields = {name: value for name, value in given.items() if value}
         kind = kind or ("pagerduty" if routing_key else kind_of_url(url).value)
         body = {"kind": kind, "fields": fields, "if_revision": if_revision}
-        new = ""
-        with suppress(ValueError):  # The server says what is wrong.
-            new = describe_newer(ConnectionKind(kind), {"url": "", **fields})
-        with needing(self._api, NEWER_VERSION, new and f"this connection needs {new}"):
-            return self._put(name, workflows, body)
+        return self._put(name, workflows, body)
 
     def put_provider(
         self,
@@ -203,8 +194,7 @@ class Connections(_Items):
             "groups_claim": groups_claim, "name_claim": name_claim, "ca": ca,
         }  # fmt: skip
         body = {"kind": "oidc", "fields": {name: text for name, text in given.items() if text}}
-        with needing(self._api, NEWER_VERSION, "this connection needs single sign-on"):
-            return self._put("sso", "*", body | {"if_revision": None})
+        return self._put("sso", "*", body | {"if_revision": None})
 
     def list(self) -> builtins.list[ConnectionInfo]:
         """Returns all connections sorted by name, without their credentials."""

@@ -20,7 +20,7 @@ from grampus.domain.copy_status import (
 from grampus.domain.note_path import area_of, folder_of, is_within, read_note_path
 from grampus.domain.note_sync import Entry
 from grampus.domain.workbench import InterpreterSetup
-from grampus.errors import GrampusError, InvalidInput, VersionMismatch
+from grampus.errors import GrampusError, InvalidInput
 from grampus.tasks.notebook.working_copy.copy import WorkingCopy
 from grampus.tasks.notebook.working_copy.disk import SMALL_FILE, describe
 from grampus.tasks.notebook.working_copy.keeper import Keeper
@@ -147,18 +147,16 @@ class InterpreterFiles:
         except InvalidInput as invalid:
             return f"the path of its note is not valid: {invalid.problems[0].message}"
         if not note:
-            return "this kernel was started without a notebook, or by an older server"
+            return "this kernel was started without a notebook"
         copies, store = os.environ.get(COPIES_VARIABLE), attempt_store()
         if not copies:
-            return "this worker is older than the cluster. Upgrade and restart it"
+            return "its worker has named no folder for working copies"
         if store is None:
             return "the servers have given this kernel no access to your files"
         copy = self._open_copy(Path(copies), store)
         try:
             # Earlier moves must not be taken for those of this note.
-            if isinstance(error := _pull_for_start(copy, note), VersionMismatch):
-                copy.close()
-                return str(error)
+            error = _pull_for_start(copy, note)
             copy.include(note)
         except OSError:
             copy.close()

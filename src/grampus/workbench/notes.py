@@ -29,7 +29,7 @@ from traitlets import Instance, default
 
 from grampus.domain.access.caller import NODE_USER
 from grampus.domain.note_path import NOTEBOOK_LIMIT, folder_of
-from grampus.errors import ConditionFailed, NotFound, VersionMismatch
+from grampus.errors import ConditionFailed, NotFound
 from grampus.ids import content_hash
 from grampus.sdk.answers import Note, SavedNote
 from grampus.sdk.operations.notes import Notes
@@ -42,7 +42,6 @@ from grampus.workbench.contents.models import (
     note_model,
     whole_number,
 )
-from grampus.workbench.contents.uploads import Uploads
 from grampus.workbench.merging.cell_ids import add_cell_ids
 from grampus.workbench.note_client import NoteClient
 from grampus.workbench.visitor import visitor
@@ -91,7 +90,6 @@ class NoteContents(AsyncContentsManager):
     """The notes of the cluster as Jupyter's contents API. Paths have no slash at the beginning."""
 
     notes = Instance(NoteClient, args=())
-    uploads = Instance(Uploads, args=())
 
     @default("checkpoints_class")
     def _checkpoints_class(self) -> type[AsyncCheckpoints]:
@@ -249,19 +247,9 @@ class NoteContents(AsyncContentsManager):
         self, path: str, upload: str, number: int, data: bytes
     ) -> SavedNote | None:
         """Stores a piece of an upload. The last one saves the note."""
-
-        def save(notes: Notes) -> SavedNote | None:
-            if number == 1 or path not in self.uploads:
-                try:
-                    saved = notes.put_piece(path, data, upload=upload, number=number)
-                    self.uploads.discard(path)
-                    return saved
-                except VersionMismatch:
-                    pass
-            whole = self.uploads.add(path, number, data)
-            return None if whole is None else notes.put(path, whole, replace=True)
-
-        return await self.notes.write(save, author())
+        return await self.notes.write(
+            lambda notes: notes.put_piece(path, data, upload=upload, number=number), author()
+        )
 
     async def copy(self, from_path: str, to_path: str | None = None) -> dict[str, Any]:
         """Copies a note or a folder. In a folder `to_path`, the copy gets a name that is free."""

@@ -181,7 +181,6 @@ class Worker:
             self._request,
             self._clock,
             self._unsent_logs,
-            lambda: self._link is None or self._link.keeps_metrics is not False,
         )
         self._late_exits = LateExits(self._request, lambda: self._core.session)
         self._notices = NoticeReader(
@@ -214,7 +213,6 @@ class Worker:
         self._deleted_runs = DeletedRuns(
             workspace.logs,
             self._request,
-            lambda: self._link is not None and self._link.finds_deleted,
         )
         self._visits = Visits(self._staged, self._relay, lambda: self._core.session)
         self._registration = Registration(

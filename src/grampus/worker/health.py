@@ -89,11 +89,11 @@ class WorkerHealth:
         """Why the worker takes no tasks, as of the last check, or ""."""
         return self._reported_trouble
 
-    def set_stopping(self, is_stopping: bool = True) -> None:
+    def set_stopping(self) -> None:
         """Makes all further reports say that the worker stops. Otherwise the scheduler would assign
         each attempt that the worker returns to it again, many times a second."""
-        self._is_stopping = is_stopping
-        self._reported_trouble = STOPPING if is_stopping else ""
+        self._is_stopping = True
+        self._reported_trouble = STOPPING
 
     def on_stuck(self, n: int) -> None:
         """Records that the warden cannot kill attempt `n`. The warden repeats this notice."""

@@ -27,7 +27,6 @@ from grampus.errors import (
     Overloaded,
     ServerUnreachable,
     UsageError,
-    VersionMismatch,
     first_error,
 )
 from grampus.protocol import (
@@ -115,8 +114,6 @@ async def ensure_joined(
         if isinstance(shown, SharedSecret) or shown.startswith(_TOKEN):
             newcomer = Newcomer(folder.path, WORKER, name, ephemeral=ephemeral)
             joined = await _join_patiently(servers, shown, newcomer, entropy)
-            if ephemeral and not joined.ephemeral:
-                raise VersionMismatch("the servers are too old for --ephemeral: upgrade them first")
             group = joined.group
             folder.adopt(joined.cluster, joined.history)
         else:

@@ -181,9 +181,7 @@ class Registration:
             path=self._path,
             isolation=level.name,
             isolation_gap=". ".join(filter(None, (level.gap, *self._surprises()))),
-            takes_visits=self._visits is not None,
             power_cuts=self._power_cuts(),
-            gives_diagnostics=self.describe is not None,
             misplaced_settings=offer.misplaced_settings,
         )
 

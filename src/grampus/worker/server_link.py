@@ -186,10 +186,6 @@ class ServerLink:
         self._api_urls: tuple[str, ...] = ()
         #: Whether the servers keep copies of logs; None before the first registration.
         self.keeps_logs: bool | None = None
-        self.keeps_metrics: bool | None = None
-        #: Whether the server of the newest registration answers `FindDeleted`.
-        self.finds_deleted = False
-        self._drains = False
         #: When a server first and last rejected the worker's key since its last registration, in ms
         #: since boot.
         self._rejected: tuple[int, int] | None = None
@@ -422,13 +418,10 @@ class ServerLink:
             return await control.request(message, timeout_s)
         return await self._bulk.request(message, timeout_s)
 
-    async def drain(self, timeout_s: float) -> int | None:
-        """Drains the session, and returns the number of its live attempts; None if the servers are
-        too old for that. Raises GrampusError."""
+    async def drain(self, timeout_s: float) -> int:
+        """Drains the session, and returns the number of its live attempts. Raises GrampusError."""
         if self._control is None:
             raise ServerUnreachable("no server is connected")
-        if not self._drains:
-            return None
         answer = await self._control.request(Drain(self._session), timeout_s)
         if not isinstance(answer, Draining):
             raise ProtocolError(f"Drain got the unexpected response {type(answer).__name__}")
@@ -499,9 +492,6 @@ class ServerLink:
             self._api_urls = answer.api
             self._report_route(address, servers, connection)
             self.keeps_logs = answer.keeps_logs
-            self.keeps_metrics = answer.keeps_metrics
-            self.finds_deleted = answer.finds_deleted
-            self._drains = answer.drains
             self._bulk.set_home(address, connection.local_host)
             self._on_confirmed(sent)
             self._listener.on_registered(answer.session)

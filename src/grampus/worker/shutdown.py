@@ -71,15 +71,10 @@ class Shutdown:
             log.debug("the drain is not confirmed: %s", error)
             # A slow leader may still assign attempts, but one that is not connected can't.
             return not self._registration.registered.is_set() and not self.has_work()
-        if live is None:
-            # This keeps new attempts away under old servers too, but moves nothing.
-            self._health.set_stopping()
-            self._send_health()
         return not live and not self.has_work()
 
     def undrain(self) -> None:
         self._registration.is_draining = False
-        self._health.set_stopping(False)
 
     async def stop(self, grace: int) -> None:
         """Ends every attempt within `grace` ms, and sends the last reports. Results

@@ -131,7 +131,7 @@ class Workspace:
         self.isolation_gap: str | None = None
         #: What isolation changes without an error, or None until that has been checked.
         self.surprises: list[str] | None = None
-        self.logs = AttemptLogs(folder / "attempts", scratch=folder / "scratch", also=self.areas)
+        self.logs = AttemptLogs(folder / "attempts", also=self.areas)
         self.logs.teams = self.areas.teams
         self._results = Results(folder / "attempts", self.logs, blobs)
         self._masked = MaskedResults(folder / "attempts", self.logs, self._results)

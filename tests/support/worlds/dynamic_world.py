@@ -32,7 +32,6 @@ class DynamicWorld(Family):
     """Has the run `top`, and is the `History` of its driver."""
 
     folders = OwnFolders()
-    is_legacy = False
     runs_batches = True
 
     def __init__(self, flow, *others, seed=0):

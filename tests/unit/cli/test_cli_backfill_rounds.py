@@ -11,7 +11,7 @@ from grampus.cli.backfill.rounds import MAX_REPEATS, Repair
 from grampus.cli.deadline import TimeoutReached
 from grampus.cli.options import Format
 from grampus.cli.run.rerun_plan import find_dependents
-from grampus.errors import Forbidden, OutcomeUnknown, VersionMismatch
+from grampus.errors import Forbidden, OutcomeUnknown
 from grampus.sdk.answers import Backfill, BackfillPreview, PlannedDate
 
 
@@ -106,7 +106,7 @@ def test_a_new_leader_gets_the_same_request(repair):
     assert (code, cluster.ids) == (0, [cluster.ids[0]] * 2)
 
 
-@pytest.mark.parametrize("error", [VersionMismatch("too old"), Forbidden("not yours")])
+@pytest.mark.parametrize("error", [Forbidden("not yours")])
 def test_it_goes_step_by_step_if_it_cannot_look_ahead(repair, error):
     code, _, _, cluster = repair(error, plan(1), plan())
     assert (code, [each["look_ahead"] for each in cluster.asked]) == (0, [True, False, False])

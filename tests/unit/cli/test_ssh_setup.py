@@ -9,11 +9,9 @@ from unittest.mock import patch
 
 import msgspec
 import pytest
-import typer
 
 from grampus.cli.options import Connect
 from grampus.cli.run.visits import commands
-from grampus.cli.run.visits.remote_command import RemoteCommand
 from grampus.cli.run.visits.ssh import read_login, restore_case, set_up, split_host
 from grampus.errors import Refused, UsageError
 from grampus.protocol.visits import SshLogin
@@ -51,16 +49,6 @@ def test_ssh_has_the_servers_and_the_state_folder_of_the_set_up(tmp_path, monkey
     assert " --server=https://a:1,https://b:2 " in (tmp_path / "s/ssh/config").read_text()
     with pytest.raises(Refused, match=f"^{tmp_path}/s$"):
         commands.exec_(Connect(CONTEXT), "task@last.grampus", ssh=tmp_path / "s/ssh")
-
-
-@pytest.mark.parametrize(("code", "is_told"), [(127, True), (255, False)])
-def test_a_worker_without_ssh_is_told_to_upgrade(tmp_path, monkeypatch, capsys, code, is_told):
-    set_up(tmp_path / "ssh", tmp_path / "config", [])
-    monkeypatch.setattr(commands, "_choose_task_or_kernel", lambda *_: ("r", "t"))
-    monkeypatch.setattr(RemoteCommand, "run", lambda *_: code)
-    with pytest.raises(typer.Exit):
-        commands.exec_(Connect(CONTEXT), "task@last.grampus", ssh=tmp_path / "ssh")
-    assert ("install the newest Grampus" in capsys.readouterr().err) == is_told
 
 
 def test_what_cannot_be_set_up_is_refused_with_advice(tmp_path):

@@ -273,7 +273,7 @@ def test_a_gang_warns_of_patterns_that_no_member_matched(first, second, shared, 
 
 @pytest.mark.parametrize(
     ("nodes", "sent", "expected"),
-    [(1, (), f"did not keep a: {UNMATCHED}"), (2, (f"a: {UNMATCHED}", "other"), "other")],
+    [(1, (f"a: {UNMATCHED}",), f"a: {UNMATCHED}"), (2, (f"a: {UNMATCHED}", "other"), "other")],
 )
 def test_other_warnings_about_files_remain(nodes, sent, expected):
     jobs = Jobs(nodes=nodes, checkpoints=True)

@@ -3,10 +3,8 @@
 from msgspec.structs import replace
 
 from grampus.domain.definition.origin import Checkout
-from grampus.domain.flow.downgrade import downgraded
-from grampus.domain.flow.parking import SUSPENDS
 from grampus.domain.run import Value
-from grampus.domain.workflow import Approve, PoolClaim, Python, StartWorkflow, Task, Workflow
+from grampus.domain.workflow import Approve, PoolClaim, StartWorkflow, Task, Workflow
 from grampus.ledger.deployments import files_versions
 from grampus.ledger.deployments.commands import Deployment, RollBackWorkflow, deploy_commands
 from grampus.ledger.publishing.commands import TrialGroup, publish_commands, trial_commands
@@ -18,8 +16,6 @@ from grampus.ledger.runs.commands import (
     pack_definition,
 )
 from grampus.ledger.runs.flow_commands import DecideTasks, Decision, NewRun
-from grampus.ledger.runs.graph_cache import make_graph
-from grampus.ledger.runs.large_inputs import definitions_for
 from grampus.ledger.runs.queries.work.open_work import open_work, read_work
 from grampus.scheduler.work.start_work import prepare_start
 from tests.support.worlds.family import Family, start, step
@@ -123,19 +119,11 @@ def test_a_refused_callee_leaves_nothing_behind():
         assert family.value(f"SELECT count(*) FROM {table}") == 0
 
 
-def test_only_a_downgraded_dynamic_function_goes_to_workers_of_the_release():
-    action = Python("flows:flow", {"tasks": {}, SUSPENDS: True})
-    flow = Workflow("flow", (Task("flow", action, dynamic="driver"),))
-    database = Family().ledger.database
-    graphs = make_graph(flow), make_graph(downgraded(flow))
-    assert [definitions_for(database, graph, "top", 0) for graph in graphs] == [10, 9]
-
-
-def test_no_pickle_is_passed_while_a_worker_would_ignore_it():
+def test_a_pickle_is_passed():
     family = together(MIDDLE, LEAF)
     family.submit("middle")
     work = replace(work_of(family), arguments={"frame": Value("pickle", b"x", None, 1)})
-    assert [prepare_start(work, can).bound.passed for can in (True, False)] == [("frame",), ()]
+    assert prepare_start(work).bound.passed == ("frame",)
 
 
 def test_a_trial_keeps_the_files_of_a_callee_that_has_no_run_yet():

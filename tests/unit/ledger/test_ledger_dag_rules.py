@@ -12,13 +12,11 @@ from grampus.domain.airflow.dates import as_triggered, dates_of, to_datetime, to
 from grampus.domain.airflow.facts import (
     DagFacts,
     FileFacts,
-    ParamFacts,
     Settings,
     TaskFacts,
     Timetable,
 )
 from grampus.domain.airflow.resuming import latest_run, next_run_after, outlook, read_last_run
-from grampus.domain.flow.downgrade import downgraded
 from grampus.domain.params import resolve_params
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.validation.workflow import check_workflow
@@ -150,14 +148,6 @@ def test_a_schedule_that_is_added_again_has_no_last_run():
     dags.deploy(HOURLY, catchup=True)
     view = dags.queries.schedule("w")
     assert (view.dag.last, view.next_tick) == (None, hour(6))
-
-
-def test_a_cluster_that_is_not_upgraded_takes_a_dag_with_params_and_groups():
-    task = TaskFacts("load.a", decides=True, task_group="load", waits_for_dag=True)
-    dag = DagFacts("w", (task,), params=(ParamFacts("n", 1, schema={"type": "integer"}),))
-    (verdict,) = translate([FileFacts("w.py", (dag,))], Folder(Settings(3)))
-    assert required_apply_version(downgraded(verdict.workflow)) == 9
-    assert downgraded(verdict.workflow).tasks[0].slots == 1
 
 
 def test_a_timetable_that_would_break_the_scheduler_is_refused():

@@ -94,12 +94,6 @@ def test_a_worker_that_cannot_make_it_fails_nothing_while_another_can() -> None:
     assert ground.place(PAUSE_MS + 1) == ([], ["w0"])
 
 
-def test_workers_of_earlier_releases_are_asked_for_nothing() -> None:
-    ground = Ground(workers=1, tasks=1)
-    ground.report(None)
-    assert ground.place() == (["w0"], [])
-
-
 def test_lines_without_tasks_are_forgotten() -> None:
     """Each run that applies a model has an environment of its own."""
     queue = ReadyQueue()

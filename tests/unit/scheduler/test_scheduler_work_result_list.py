@@ -46,14 +46,13 @@ def test_references_fill_in_to_exactly_the_announced_size():
     assert trailer(results).description.references == ((A, 6), (B, len(stored[B])))
 
 
-@pytest.mark.parametrize(("locates", "needs"), [(True, {A, B, C}), (False, {A})])
-def test_a_list_keeps_the_blobs_that_it_or_its_outline_names(locates, needs):
-    results = ResultList(locates)
+def test_a_list_keeps_the_blobs_that_it_or_its_outline_names():
+    results = ResultList()
     inner = Trailer(Description(needs=(B,), complete_size=900), b"[]", 9)
     results.refer(Value("pickle", None, A, 9), inner)
     contain(results, "json", b"1", C)
     description = trailer(results).description
-    assert (set(description.needs), description.references) == (needs, ((A, 900),))
+    assert (set(description.needs), description.references) == ({A, B, C}, ((A, 900),))
 
 
 @pytest.mark.parametrize(

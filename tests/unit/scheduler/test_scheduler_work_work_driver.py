@@ -275,7 +275,7 @@ def test_results_of_a_run_that_was_deleted_are_not_collected() -> None:
 
 
 async def collected(leader: Any, work: OpenWork) -> Any:
-    return await do_map_work(leader, leader, 1, work, TaskOutputs(lambda: leader, leader))
+    return await do_map_work(leader, leader, 1, work, TaskOutputs(lambda: leader, leader), leader)
 
 
 LARGE = Value("json", None, "h", 7)
@@ -317,7 +317,8 @@ def test_results_that_are_too_large_together_fail_the_map_only_if_a_task_uses_th
     monkeypatch.setattr(map_work, "IN_MEMORY_LIMIT", 6)
     leader = Leader()
     last = [Task("b", Shell("echo {{ tasks.m.output }}"))] if is_used else []
-    command = asyncio.run(collected(leader, a_collection(leader, *last)))
+    work = a_collection(leader, *last, output=Value("json", ENOUGH, None, 7))
+    command = asyncio.run(collected(leader, work))
     assert command.output is None
     assert ("the results of m have 7 together: return paths" in command.reason) is is_used
 
@@ -332,7 +333,7 @@ def test_results_wait_until_they_fit_into_memory_beside_those_of_others(output: 
         made: Any = do_map_work
         async with asyncio.timeout(30):
             async with outputs.reserve(IN_MEMORY_LIMIT - 6):
-                collecting = asyncio.create_task(made(leader, leader, 1, work, outputs))
+                collecting = asyncio.create_task(made(leader, leader, 1, work, outputs, leader))
                 for _ in range(100):
                     await asyncio.sleep(0)
                 assert not collecting.done()
@@ -347,7 +348,7 @@ def test_a_map_waits_for_servers_with_results_longer_than_a_condition_does() -> 
 
     def collect() -> Any:
         made: Any = do_map_work
-        return asyncio.run(made(leader, leader, 1, work, outputs))
+        return asyncio.run(made(leader, leader, 1, work, outputs, leader))
 
     for _ in range(2 * MAX_WAIT_MS // 60_000):
         leader.reads = 0

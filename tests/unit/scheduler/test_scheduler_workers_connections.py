@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable
 from functools import partial
-from types import SimpleNamespace
 from typing import Any
 from unittest.mock import ANY, AsyncMock, Mock
 
@@ -20,7 +19,6 @@ from grampus.protocol import (
     FindDeleted,
     Forget,
     GetConnectedWorkers,
-    GetDiagnostics,
     Goodbye,
     Hello,
     Load,
@@ -137,7 +135,6 @@ async def test_a_worker_sends_output_only_of_its_own_session() -> None:
     with pytest.raises(ProtocolError):  # This server keeps no copies, and has not asked for output.
         await roster.on_request(lines[0], message)
     roster._logs = Shelf()
-    roster._report_writer = SimpleNamespace(takes_metrics=lambda: True)
     with pytest.raises(Refused):
         await roster.on_request(lines[0], message)
     await register(roster, lines[0])
@@ -163,7 +160,6 @@ async def test_a_worker_can_ask_for_deleted_runs_if_the_server_says_so() -> None
             line, Register("w1", "i", "m", "b", "default", 1, 1, "cgroup", True, **CURRENT)
         )
         assert isinstance(answer, Registered)
-        assert answer.finds_deleted is (finder is not None)
         if finder is None:
             with pytest.raises(ProtocolError):
                 await roster.on_request(line, FindDeleted(["a", "b"]))
@@ -179,14 +175,6 @@ async def test_the_scheduler_learns_how_many_slots_unkillable_attempts_hold() ->
     await register(roster, line)
     roster.on_messages(line, [Load(7, 1, 1, stuck=(4, 5))])
     assert WorkerTroubled(7, "", frozenset({4, 5}), 2) in office.events
-
-
-@looped
-async def test_a_worker_from_before_diagnostics_is_not_asked_for_them() -> None:
-    roster, _, (line, _) = a_roster(Clock())
-    await register(roster, line)
-    with pytest.raises(Refused, match="older Grampus"):
-        await roster.diagnose(GetDiagnostics(0, session=7), 1)
 
 
 async def look(clock: Clock, ms: int) -> None:
@@ -422,7 +410,6 @@ async def test_all_commands_share_one_rate_and_keystrokes_do_not_wait(monkeypatc
 
     roster, _, (line, _) = a_roster(Clock())
     await register(roster, line)
-    roster._takes_visits.add(7)
     clock = Mock(sleep=AsyncMock(), get_running_loop=lambda: Mock(time=lambda: now))
     monkeypatch.setattr("grampus.scheduler.workers.connections.asyncio", clock)
     now, size = 100, round(0.4 * MAX_RATE)

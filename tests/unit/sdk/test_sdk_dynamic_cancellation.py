@@ -33,7 +33,6 @@ class SlowWrites:
     cancels it, the run is cancelled."""
 
     folders = OwnFolders()
-    is_legacy = False
     runs_batches = True
 
     def __init__(self):

@@ -31,7 +31,6 @@ class Script:
     """Gives the next outcome to each request that waits."""
 
     folders = OwnFolders()
-    is_legacy = False
     runs_batches = True
 
     def __init__(self, *outcomes, recorded=(), is_trial=False):

@@ -84,12 +84,6 @@ def test_programs(run, body, result, work):
     assert run(body) == (result, work)
 
 
-def test_versions_of_earlier_releases_repeat_their_recorded_arguments(run, monkeypatch):
-    always = property(lambda self: True, lambda self, value: None)
-    monkeypatch.setattr(LocalHistory, "is_legacy", always, raising=False)
-    assert run("return head(make())") == (1, "sent")
-
-
 @pytest.mark.parametrize("items", ["range(100_001)", "range(10**30)", "enumerate([0] * 100_001)"])
 def test_a_map_that_is_too_long_starts_nothing(run, monkeypatch, items):
     monkeypatch.delattr(LocalHistory, "_start")

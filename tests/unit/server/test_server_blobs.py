@@ -112,12 +112,11 @@ class OtherServers:
         self.broken: set[int] = set()
         #: Servers that do not answer.
         self.silent: set[int] = set()
-        #: Servers of the last release, and to whom each request has gone.
-        self.released: set[int] = set()
+        #: To whom each request has gone.
         self.asked: list[int] = []
 
     def apply_version_of(self, to: int) -> int:
-        return 7 if to in self.released else 8
+        return 14
 
     async def request(self, to: int, message: Any, within: float, *, bulk: bool) -> object:
         if to in self.silent:
@@ -128,7 +127,6 @@ class OtherServers:
             raise ServerUnreachable("not connected")
         self.asked.append(to)
         if isinstance(message, HasBlobs | PutBlobs):
-            assert to not in self.released
             return await BlobHandler(self.stores[to]).answer_batch(message)
         return await BlobHandler(self.stores[to]).answer(message)
 
@@ -183,13 +181,10 @@ def by_hash(*contents: bytes) -> dict[str, bytes]:
 
 
 @looped
-async def test_small_blobs_travel_together_except_to_a_released_server(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_small_blobs_travel_together(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(blob_replication, "GRACE_S", 60)
     monkeypatch.setattr(blob_sender, "PIECE_BYTES", 100)
     blobs, here, others = three_servers(tmp_path)
-    others.released = {3}
     files = by_hash(b"", *(b"%d" % n for n in range(20)), b"x" * 250)
     await blobs.put_many(files)
     assert await blobs.sizes(list(files)) == {hash: len(data) for hash, data in files.items()}

@@ -104,7 +104,7 @@ def test_a_thousand_workers_share_the_room_for_logs():
 @pytest.mark.raft
 @pytest.mark.parametrize(
     ("leader", "connected", "why"),
-    [(0, True, "there is none"), (2, False, "not connected: refused"), (2, True, "older Grampus")],
+    [(0, True, "there is none"), (2, False, "not connected: refused")],
 )
 def test_a_leader_that_cannot_answer_is_not_asked(leader, connected, why):
     from grampus.errors import GrampusError
@@ -112,7 +112,6 @@ def test_a_leader_that_cannot_answer_is_not_asked(leader, connected, why):
 
     peers = SimpleNamespace(
         is_connected=lambda id: connected, last_error=lambda id: "refused",
-        apply_version_of=lambda id: 10,
     )  # fmt: skip
     others = OtherServers(SimpleNamespace(leader_id=leader), peers)
     with pytest.raises(GrampusError, match=why):

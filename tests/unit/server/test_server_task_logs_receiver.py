@@ -167,22 +167,17 @@ async def test_too_much_at_once_is_refused(tmp_path: Path) -> None:
         await servers.receiver.put(PutLogs(7, [part(0, bytes(MAX_PART_BYTES + 1))]))
 
 
-def test_servers_of_an_earlier_release_get_no_copies() -> None:
-    """During a rolling upgrade they would not know the messages."""
-
+def test_only_connected_servers_get_copies() -> None:
     class Connections:
         members = Members(servers=tuple(Member(id, f"s{id}", "h", 1, 2) for id in (1, 2, 3, 4)))
         id = 1
-
-        def apply_version_of(self, id: int) -> int:
-            return {2: 3, 3: 4, 4: 0}[id]  # Server 4 is not connected.
 
         def is_connected(self, id: int) -> bool:
             return id != 4
 
     both: Any = Connections()
     peers = ServerLogPeers(both, both)
-    assert peers.connected() == [3]
+    assert peers.connected() == [2, 3]
     assert [peers.name_of(id) for id in peers.disconnected()] == ["s4"]
     # A worker sends nothing to a leader that has not asked for it.
     assert not msgspec.msgpack.decode(b"\x92\xaaregistered\x07", type=Registered).keeps_logs

@@ -8,11 +8,10 @@ from types import SimpleNamespace
 import pytest
 
 from grampus.clock import SystemClock
-from grampus.cluster.blob_upload import upload_blob
 from grampus.domain.run import BLOB_LIMIT
 from grampus.errors import InvalidInput, NoQuorum, Refused, ServerUnreachable
 from grampus.ids import content_hash
-from grampus.protocol import BlobPiece, HasBlob, PutBlob
+from grampus.protocol import HasBlob, PutBlob
 from grampus.scheduler.workers import blob_handler
 from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.storage.blob_store import LocalBlobStore
@@ -83,15 +82,6 @@ async def test_a_long_replication_is_not_acknowledged_and_says_why(tmp_path, mon
         await handler.answer(PutBlob(HASH, 0, DATA, True), "w1")
     copied.set()
     assert (await handler.answer(HasBlob(HASH), "w1")).size == 100
-
-
-@looped
-async def test_an_old_server_is_not_sent_what_it_cannot_store():
-    async def old_server(message):
-        return BlobPiece(-1)
-
-    with pytest.raises(Refused, match="upgrade"):
-        await upload_blob(SimpleNamespace(size=lambda hash: 1 << 30), HASH, old_server, 10)
 
 
 def test_an_adopted_file_is_neither_copied_nor_hashed_again(tmp_path):

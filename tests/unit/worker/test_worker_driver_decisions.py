@@ -46,7 +46,6 @@ def worker_with(work="", answer=0, is_registered=True):
         ("", 1, True, False),
         ("attempt", 0, True, False),
         ("log", 0, True, False),
-        ("", None, True, True),
         ("", DOWN, True, False),
         ("", DOWN, False, True),
         ("log", DOWN, False, False),
@@ -56,15 +55,13 @@ def test_a_drain_ends_when_neither_side_has_work(work, answer, is_registered, is
     worker = worker_with(work, answer, is_registered)
     assert asyncio.run(worker.drain()) == is_done
     assert worker._registration.is_draining
-    assert worker._health.set_stopping.called == worker._send_health.called == (answer is None)
 
 
 def test_a_worker_that_stays_takes_work_again():
-    worker = worker_with(answer=None)
+    worker = worker_with(answer=0)
     asyncio.run(worker.drain())
     worker.undrain()
     assert not worker._registration.is_draining
-    worker._health.set_stopping.assert_called_with(False)
     worker._reregister.assert_called_once()
 
 

@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from grampus.errors import Refused, ServerUnreachable, UsageError, VersionMismatch
+from grampus.errors import Refused, ServerUnreachable, UsageError
 from grampus.worker import joining
 from tests.support.looped import looped
 
@@ -53,10 +53,8 @@ async def test_a_worker_gives_up_after_ten_minutes_or_when_it_is_refused(world, 
     assert sum(world.pauses) == waited
 
 
-@pytest.mark.parametrize(("shown", "error"), [(TOKEN, VersionMismatch), ("local", UsageError)])
 @looped
-async def test_an_ephemeral_worker_never_joins_as_a_lasting_one(world, tmp_path, shown, error):
-    world.join.return_value = Mock(ephemeral=False)
-    with pytest.raises(error, match="--ephemeral"):
-        await world.start(shown, ephemeral=True)
+async def test_an_ephemeral_worker_never_joins_as_a_lasting_one(world, tmp_path):
+    with pytest.raises(UsageError, match="--ephemeral"):
+        await world.start("local", ephemeral=True)
     assert joining.joined_name(tmp_path) == ""

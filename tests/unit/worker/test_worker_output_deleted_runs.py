@@ -5,13 +5,11 @@ from __future__ import annotations
 import asyncio
 import os
 from pathlib import Path
-from typing import Any
 
-import msgspec
 import pytest
 
 from grampus.errors import NoQuorum
-from grampus.protocol import FindDeleted, Forget, Message, Registered
+from grampus.protocol import FindDeleted, Forget, Message
 from grampus.worker.output import deleted_runs
 from grampus.worker.output.deleted_runs import DeletedRuns
 from grampus.worker.output.logs import AttemptLogs
@@ -27,10 +25,7 @@ class Server:
         self.known = known
         self.asked: list[list[str]] = []
         self.answers = True
-        self.can_be_asked = True
         self.has_got_last_run = asyncio.Event()
-        #: Set when the worker has checked whether it can ask.
-        self.done = asyncio.Event()
 
     async def request(self, message: Message, timeout_s: float) -> Message:
         assert isinstance(message, FindDeleted)
@@ -41,10 +36,6 @@ class Server:
             self.answers = True
             raise NoQuorum("an election is going on")
         return Forget([run for run in message.runs if run not in self.known])
-
-    def is_asked(self) -> bool:
-        self.done.set()
-        return self.can_be_asked
 
 
 @pytest.fixture
@@ -70,7 +61,7 @@ async def test_after_each_registration_the_output_of_deleted_runs_is_removed(
 ) -> None:
     server = Server(RUNS[1], RUNS[4])
     server.answers = False  # The first request fails, and is repeated.
-    removal = DeletedRuns(AttemptLogs(attempts), server.request, server.is_asked)
+    removal = DeletedRuns(AttemptLogs(attempts), server.request)
     running = asyncio.create_task(removal.run())
     await asyncio.sleep(0)
     assert server.asked == []  # It has not registered yet.
@@ -81,20 +72,4 @@ async def test_after_each_registration_the_output_of_deleted_runs_is_removed(
     server.known = (RUNS[4],)
     removal.on_registered()
     await until_left(attempts, [RUNS[4], "raw", "slot0.out"])
-    running.cancel()
-
-
-@looped
-async def test_a_server_of_an_earlier_release_is_not_asked(attempts: Path) -> None:
-    old: Any = msgspec.msgpack.decode(b"\x92\xaaregistered\x07", type=Registered)
-    server = Server()
-    server.can_be_asked = old.finds_deleted
-    removal = DeletedRuns(AttemptLogs(attempts), server.request, server.is_asked)
-    running = asyncio.create_task(removal.run())
-    removal.on_registered()
-    async with asyncio.timeout(30):
-        await server.done.wait()
-    await asyncio.sleep(0)
-    assert server.asked == []
-    assert all((attempts / run).exists() for run in RUNS)
     running.cancel()

@@ -24,7 +24,6 @@ from grampus.api.definitions.named_rights import check_named
 from grampus.api.definitions.notebook_folders import with_notebook_folders
 from grampus.api.definitions.secrets import check_channels, hidden_problems, with_passwords
 from grampus.api.definitions.served_models import check_served_model
-from grampus.api.definitions.started_workflows import without_unknown_calls, without_unknown_returns
 from grampus.api.notes.note_access import check_named_notes
 from grampus.api.problems import (
     HttpProblem,
@@ -71,7 +70,6 @@ async def admit(
     InvalidInput, Forbidden or HttpProblem."""
     workflow = await receive_definition(backend, uploads, definition, purpose)
     workflow = await with_followed_zones(backend, workflow)
-    workflow = await without_unknown_returns(backend, workflow)
     if purpose == "publish":
         if refused := await check_dated_reads(backend, [workflow], uploads.rights.visible):
             raise InvalidInput(refused[workflow.name])
@@ -106,7 +104,6 @@ async def receive_definition(
     await check_rights(backend, uploads, workflow, purpose)
     if workflow.bundle is not None and await uploads.foreign([workflow.bundle]):
         raise _missing_bundle(workflow.bundle)
-    workflow = await without_unknown_calls(backend, workflow)
     return await with_notebook_folders(backend, workflow)
 
 

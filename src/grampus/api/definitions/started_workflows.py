@@ -3,39 +3,16 @@ other workflows may be published later."""
 
 from __future__ import annotations
 
-from msgspec.structs import replace
-
 from grampus.api.backend import Backend
-from grampus.domain.flow.downgrade import downgraded
 from grampus.domain.param_keys import settable_params
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.workflow import StartWorkflow, Wait, Workflow
-from grampus.ledger.apply_versions import BOUND_CALL_VERSION, SUB_RUN_VERSION
 from grampus.ledger.runs.former_names import present_name
 from grampus.ledger.runs.queries.queries import RunQueries
 
 #: Maximum number of problems in a note.
 MAX_LINES = 5
-
-
-async def without_unknown_returns(backend: Backend, workflow: Workflow) -> Workflow:
-    """Returns the workflow without `returns` while the cluster does not support that field yet,
-    because servers are being upgraded. No task can start the workflow before. Many Python functions
-    have a `return`, which earlier releases have ignored."""
-    if workflow.returns is None or await backend.reads.query(
-        RunQueries.has_version, SUB_RUN_VERSION
-    ):
-        return workflow
-    return replace(workflow, returns=None)
-
-
-async def without_unknown_calls(backend: Backend, workflow: Workflow) -> Workflow:
-    """Until the last server is upgraded, a call starts the newest version, as it used to."""
-    if (older := downgraded(workflow)) != workflow:
-        if not await backend.reads.query(RunQueries.has_version, BOUND_CALL_VERSION):
-            return older
-    return workflow
 
 
 async def describe_started(backend: Backend, workflow: Workflow) -> str:

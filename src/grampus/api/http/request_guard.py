@@ -18,6 +18,7 @@ from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from grampus.api.headers import header_of
+from grampus.api.http.old_clients import TOO_OLD, is_too_old
 from grampus.api.http.pacing import Pacing
 from grampus.api.http.server_list import server_list_header
 from grampus.api.identity.authentication import LOGIN_HEADER
@@ -250,6 +251,8 @@ class RequestGuard:
             return "unauthorized", detail, {"WWW-Authenticate": "Bearer"}
         except GrampusError as error:
             return kind_of(error), str(error), {"Retry-After": "1"}
+        if is_too_old(scope):
+            return "version-mismatch", TOO_OLD, {}
         meant = header_of(scope, _CLUSTER)
         if meant and self._cluster and meant != self._cluster:
             detail = (

@@ -40,7 +40,7 @@ class ServerUpkeepAnswer(Answer):
 
 class UpkeepAnswer(Answer):
     servers: list[ServerUpkeepAnswer]
-    silent: list[str] = Field(description="Servers that don't respond, or run an earlier release.")
+    silent: list[str] = Field(description="Servers that don't respond.")
     is_key_saved: bool | None = Field(
         description="Whether you have saved the key to secrets and passwords; null without any."
     )

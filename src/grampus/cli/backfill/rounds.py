@@ -22,7 +22,7 @@ from grampus.cli.deadline import TimeoutReached, deadline
 from grampus.cli.options import INTERRUPTED, Format
 from grampus.cli.output import count_text, escape, note, print_data, print_json
 from grampus.cli.run.rerun_plan import find_dependents, name_dependents
-from grampus.errors import Forbidden, Refused, VersionMismatch
+from grampus.errors import Forbidden, Refused
 from grampus.ids import BACKFILL_PREFIX, run_id
 from grampus.sdk.http.waiting import despite_elections
 
@@ -51,13 +51,13 @@ class Repair:
     circle: tuple[str, ...] = ()
 
     def preview(self) -> BackfillPreview:
-        """If the cluster is too old to look ahead, or that leads to a workflow which the user may
-        not run, each round takes one step."""
+        """If looking ahead leads to a workflow that the user may not run, each round takes one
+        step."""
         preview = self.client.backfills.preview
         if self.looks_ahead:
             try:
                 return preview(**self._scope(), since=next(iter(self.backfills), None))
-            except (VersionMismatch, Forbidden):
+            except Forbidden:
                 self.looks_ahead = False
         return preview(**self._scope())
 

@@ -79,7 +79,7 @@ def _has_all_files(client: Client) -> bool:
     """Says which stored files no server can supply."""
     try:
         found = client.check_files()
-    except NotFound:  # A server of an earlier release.
+    except NotFound:  # A server of 0.7.
         return True
     lost, unreachable = (
         escape(str(MissingFiles(each.count, tuple(each.owners))))
@@ -93,10 +93,7 @@ def _has_all_files(client: Client) -> bool:
 
 
 def _describe_scrubs(client: Client) -> dict[str, str]:
-    try:
-        return {each.name: upkeep.describe_scrub(each.scrub) for each in client.upkeep().servers}
-    except NotFound:  # A server of an earlier release.
-        return {}
+    return {each.name: upkeep.describe_scrub(each.scrub) for each in client.upkeep().servers}
 
 
 def _compare(client: Client, timeout: int) -> LedgerCheck:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 #: How long `snapshot --now` waits, and the time between two lines of progress, in ms.
 BACKUP_TIMEOUT_MS, PROGRESS_MS = 3_600_000, 5_000
-_SILENT = "doesn't respond, or runs an earlier release"
+_SILENT = "doesn't respond"
 
 
 def list_backups(client: Client) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from enum import StrEnum
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -12,7 +11,7 @@ import typer
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import note, print_json, short_size
 from grampus.domain.health.files import count_files
-from grampus.errors import NotFound, Refused, UsageError
+from grampus.errors import Refused, UsageError
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import ConnectionInfo, SecretInfo, StorageInfo
@@ -68,9 +67,8 @@ def storage(
 
 
 def _warn_about_running_work(client: Client) -> None:
-    with suppress(NotFound):  # The servers are of an earlier release.
-        if client.isolation().mode != "off":
-            note("Tasks, services and kernels that are running can read this folder: restart them")
+    if client.isolation().mode != "off":
+        note("Tasks, services and kernels that are running can read this folder: restart them")
 
 
 def _print_storage(found: StorageInfo) -> None:

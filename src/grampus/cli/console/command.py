@@ -83,7 +83,7 @@ def _find_gateway(transport: Transport) -> list[str]:
         query = {"all": "true", "stale": "true"}
         answer = transport.request("GET", "/api/v1/services", query=query)
     except GrampusError:
-        return []  # An older server, or no majority. The console opens without it.
+        return []  # There is no majority. The console opens without it.
     found = msgspec.json.decode(answer.content)["items"]
     return list(dict.fromkeys(urlsplit(each["url"]).netloc for each in found if each["url"]))
 

@@ -51,13 +51,6 @@ def make_service_link(base: str, token: str, now: int, life: int, service: str, 
     return f"{base}/login?code={code}&next={quote(f'{service_path(service)}/{page}')}"
 
 
-def make_old_link(base: str, token: str, now: int, life: int, service: str, page: str) -> str:
-    """Like `make_service_link`, for servers before apply version 8. They know only the code of the
-    console, which opens everything."""
-    code = make_code(token, now, os.urandom(ID_BYTES), life)
-    return f"{base}/login?code={code}&next={quote(f'{service_path(service)}/{page}')}"
-
-
 def is_remote(env: Mapping[str, str]) -> bool:
     """Returns True if the user has logged in to this machine by SSH."""
     return bool(env.get("SSH_CONNECTION"))

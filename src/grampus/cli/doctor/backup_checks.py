@@ -17,7 +17,7 @@ def check_backups(config: Config) -> list[Finding]:
             return []
         with open_client(config) as client:
             found, own = client.upkeep(), client.expiry()
-    except (OSError, ValueError, GrampusError):  # The check `node` covers silent and older nodes.
+    except (OSError, ValueError, GrampusError):  # The check `node` covers silent nodes.
         return []
     return list(judge_backups(found, bool(own.last_snapshot and own.snapshot_max_age)))
 

@@ -70,7 +70,7 @@ def check_health(config: Config) -> list[Finding]:
             return []
         with open_client(config) as client:
             conditions = client.health()
-    except (OSError, ValueError, GrampusError):  # The check `node` covers silent and older nodes.
+    except (OSError, ValueError, GrampusError):  # The check `node` covers silent nodes.
         return []
     return [
         Finding("health", "fail" if each.severity == "error" else "warn", each.cause, each.remedy)

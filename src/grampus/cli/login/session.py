@@ -142,7 +142,7 @@ def _ask_for_methods(transport: Transport) -> _Methods:
         methods = msgspec.json.decode(transport.request("GET", LOGIN).content, type=_Methods)
     except (NotFound, Refused, UsageError, msgspec.DecodeError) as error:
         raise Refused(
-            f"{transport.urls[0]} has no logins: it is an older Grampus, or not the address of"
+            f"{transport.urls[0]} has no logins: it is not the address of"
             f" the API ({str(error).splitlines()[0]}). {instead}"
         ) from error
     if not methods.users:

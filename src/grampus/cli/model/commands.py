@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -25,7 +24,7 @@ from grampus.cli.output import (
     short_size,
 )
 from grampus.domain.definition.canonical_forms import KEEP_ORDER
-from grampus.errors import ConditionFailed, NotFound, Refused, UsageError
+from grampus.errors import ConditionFailed, Refused, UsageError
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import ModelInfo, ModelService, ModelVersion
@@ -256,15 +255,13 @@ def show(connect: Connect, model: AnyModel, output: Output = Format.text) -> Non
         limit = None if output is Format.json else MAX_VERSIONS_SHOWN
         versions = list(islice(client.models.versions(version.model), limit))
         columns = _declared_columns(client, version) if output is Format.text else ""
-        lineage = None
-        with suppress(NotFound):  # Earlier releases lack the route.
-            lineage = client.models.lineage(str(version))
+        lineage = client.models.lineage(str(version))
     warn_of_guesses(version)
     if output is Format.json:
         print_json({"version": version, "model": info, "versions": versions, "lineage": lineage})
         return
     _print_version(version, info, columns)
-    if lineage is not None and (lines := draw_lineage(lineage)):
+    if lines := draw_lineage(lineage):
         print("  lineage", *(f"  {escape(line)}" for line in lines), sep="\n")
     print()
     now = _now()

@@ -77,10 +77,9 @@ def update(
             require_holdout(base, manifest)
         with ProgressLine() as progress:
             parts = client.models.store_file(file, progress)
-        options = {"accept": True} if accept else {}  # Workers of 0.3.0 don't know it.
         workflow = update_workflow(
             model, manifest, file.name, parts, group, tolerance=tolerance, unchecked=unchecked,
-            key=key, **options,
+            key=key, accept=accept,
         )  # fmt: skip
         run = start_own_run(client, workflow).id
         note(f"run {run}: {base} learns {escape(file.name)}")

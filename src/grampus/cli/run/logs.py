@@ -7,7 +7,6 @@ import sys
 from collections import deque
 from collections.abc import Callable, Container, Iterable, Iterator
 from enum import StrEnum
-from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING, Annotated
 
@@ -18,7 +17,7 @@ from grampus.cli.output import count_text, has_colours, note, print_json_line
 from grampus.cli.run.filters import read_filters
 from grampus.cli.run.progress import FAILED
 from grampus.cli.task_names import task_name, workflow_name
-from grampus.errors import InvalidInput, NotFound, ServerUnreachable, UsageError
+from grampus.errors import NotFound, ServerUnreachable, UsageError
 
 if TYPE_CHECKING:
     from datetime import datetime
@@ -154,12 +153,10 @@ def logs(
 
         def read(follow: bool) -> Iterator[LogPiece]:
             last = tail is not None and grep is None
-            request = partial(
-                client.logs, view.id, task, attempt=attempt, stream=stream, follow=follow,
-                tail=MAX_TAIL_BYTES if last else None, grep=grep,
+            found = client.logs(
+                view.id, task, attempt=attempt, stream=stream, follow=follow,
+                tail=MAX_TAIL_BYTES if last else None, grep=grep, timestamps=by_time,
             )  # fmt: skip
-            is_optional = by_time and not timestamps
-            found = _in_written_order(request) if is_optional else request(timestamps=timestamps)
             return _from_whole_lines(found) if last else found
 
         if tail is None:
@@ -200,16 +197,6 @@ def _refuse(why: str, **options: object) -> None:
     for name, value in options.items():
         if value not in (None, False):
             raise UsageError(f"--{name} {why}")
-
-
-def _in_written_order(request: Callable[..., Iterator[LogPiece]]) -> Iterator[LogPiece]:
-    """Yields one stream after the other if the server is too old to know that order."""
-    try:
-        yield from request(timestamps=True)
-    except InvalidInput as error:
-        if all(problem.field != "query.timestamps" for problem in error.problems):
-            raise
-        yield from request()
 
 
 class MissingOutput:

@@ -45,8 +45,7 @@ def open_service(
     from contextlib import closing
 
     from grampus.cli.console.browser import open_page
-    from grampus.cli.console.links import make_old_link, make_service_link, signs_links
-    from grampus.cli.output import note
+    from grampus.cli.console.links import make_service_link, signs_links
     from grampus.domain.service import WORKBENCH
     from grampus.http_client.transport import Transport
     from grampus.sdk.client import TIMEOUT
@@ -58,17 +57,10 @@ def open_service(
             spare = _spare_gateways(transport, name, asked=())
             return open_by_server(transport, name, page, print_only, command, spare, linked)
         gateways, now = find_all_gateways(transport, addresses, name)
-        is_old = _has_old_servers(transport)
-    if is_old:
-        note(
-            "warning: do not share this address. Until every server has the newest Grampus, it"
-            " also opens the console and all other services"
-        )
-    make_link = make_old_link if is_old else make_service_link
     token = gateways[0].token or ""
 
     def link(base: str, life: int) -> str:
-        return make_link(base, token, now, life, name, page)
+        return make_service_link(base, token, now, life, name, page)
 
     return open_page(gateways, link, print_only, command, RELAY_PORT, linked, name == WORKBENCH)
 
@@ -126,18 +118,6 @@ def _has_own_host(transport: Transport, addresses: Sequence[Address], name: str)
 
     try:
         return addresses[0].ca is not None and ask_for_link(transport, name)["has_own_host"]
-    except GrampusError:
-        return False
-
-
-def _has_old_servers(transport: Transport) -> bool:
-    """Returns True if a server may not know the codes that open only one service."""
-    from grampus.errors import GrampusError
-    from grampus.sdk.http.documents import Documents
-    from grampus.sdk.http.versions import cluster_version
-
-    try:
-        return cluster_version(Documents(transport)) < 8
     except GrampusError:
         return False
 

@@ -18,7 +18,6 @@ def note_model(client: Client, workflow: Workflow) -> None:
     from msgspec import convert
 
     from grampus.domain.model import Manifest, ModelFormat, ModelReference
-    from grampus.domain.model_obstacles import find_obstacle
     from grampus.domain.model_warning import find_warning
     from grampus.domain.workflow import Serve
     from grampus.tasks.installer.extras import install_extra
@@ -29,9 +28,6 @@ def note_model(client: Client, workflow: Workflow) -> None:
     number = None if action.alias else action.version
     found = client.models.show(str(ModelReference(action.model, action.alias, number)))
     manifest = convert(found.manifest, Manifest)
-    if obstacle := find_obstacle(manifest):  # Only servers of 0.3.0 accept such a service.
-        note(f"warning: {found}: {obstacle}")
-        return
     if warning := find_warning(manifest):
         note(f"warning: {found} {warning}")
     if not manifest.says_inputs:

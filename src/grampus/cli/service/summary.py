@@ -18,7 +18,7 @@ def describe_endpoints(client: Client) -> str:
         services = client.services()
         interpreters = sum(1 for _ in client.kv.range(INTERPRETER_KEYS.decode()))
     except GrampusError:
-        return ""  # The server is older, or there is no majority, which the status shows anyway.
+        return ""  # There is no majority, which the status shows anyway.
     if not services and not interpreters:
         return ""
     ready = sum(each.ready for each in services)

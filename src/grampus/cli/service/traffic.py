@@ -22,8 +22,7 @@ REPORT_INTERVAL_S = 10.0
 
 
 def read_traffic(client: Client, name: str) -> ServiceTraffic | None:
-    """Returns the traffic of a service, or None if it is not available: the server is older, or
-    there is no leader."""
+    """Returns the traffic of a service, or None if there is no leader."""
     try:
         return client.service(name).traffic()
     except GrampusError:

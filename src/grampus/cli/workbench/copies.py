@@ -16,7 +16,7 @@ def files_left(client: Client, worker: str | None = None) -> list[str]:
     try:
         copies = client.interpreters.copies()
     except GrampusError:
-        return []  # Older servers have no working copies.
+        return []
     return [
         escape(
             f"{each.only_here:,} {'file' if each.only_here == 1 else 'files'} only on"

@@ -54,7 +54,6 @@ class SyncedFolder:
         self._person = client.notes.whose().person
         #: The folder of notes.
         self.name = folder_choice.choose_name(client, folder, name, before, join, self._person)
-        # It raises VersionMismatch if the cluster is too old for working copies.
         notes = client.notes.sync.changes(self.name).entries
         upload = folder_choice.check_upload(folder, config)
         if before is None or linked_name(folder) is None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 KEPT_S = 3600.0
 #: Only the newest ones are kept, because a server publishes them in its key.
 MAX_NODES, MAX_REASON = 3, 120
-EARLIER_RELEASE = "it ran an earlier release"
 
 
 class Detours:

@@ -16,8 +16,6 @@ from grampus.consensus.membership.policy import Progress, spare_voters
 from grampus.consensus.slow_disk import HANGING_S
 from grampus.domain.health.files import count_files
 
-#: Programs that support this apply version can stream blobs.
-_STREAMS_VERSION = 11
 #: The states of members that the leader hears.
 RESPONDING = ("leads", "follows", "behind")
 
@@ -280,11 +278,9 @@ def advice_on_version(
         if row.name not in held_back or row.apply_version >= best or row.role == "lost":
             continue
         if row.apply_version:
-            lacks_streams = row.apply_version < _STREAMS_VERSION <= best
-            slower = ", and that server moves large data on a slower path" if lacks_streams else ""
             sentences.append(
                 f"{row.name} runs an older Grampus (apply version {row.apply_version}, others"
-                f" support {best}). Install the new one there and start it again; {stays}{slower}."
+                f" support {best}). Install the new one there and start it again; {stays}."
             )
         else:
             sentences.append(

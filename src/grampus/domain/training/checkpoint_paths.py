@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-#: Workers with older definitions don't copy the checkpoints of another run.
-COPYING_VERSION = 10
 #: Set for a task whose checkpoints began as a copy.
 RESUMED_VARIABLE = "_GRAMPUS_RESUMED"
 

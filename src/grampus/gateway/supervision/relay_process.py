@@ -11,7 +11,7 @@ import socket
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from grampus.gateway.messages import Certificate, Ports, Renewed, Start, Stop, ToGateway
+from grampus.gateway.messages import Certificate, Ports, Renewed, Start, ToGateway
 from grampus.gateway.supervision.supervisor import ProcessSupervisor
 from grampus.system.socket_handover import RELAY_CALLBACKS, connected_to, send_socket
 
@@ -67,14 +67,8 @@ class RelayProcess:
 
     def adopt(self, sock: socket.socket) -> None:
         """Gives the relay a connection to a gateway. Raises OSError."""
-        try:
-            with connected_to(self._folder, RELAY_CALLBACKS) as channel:
-                send_socket(channel, sock)
-        except FileNotFoundError:
-            # This relay was left behind by an earlier release. The next one takes callbacks.
-            if self._supervisor.pid:
-                self._supervisor.send(Stop())
-            raise
+        with connected_to(self._folder, RELAY_CALLBACKS) as channel:
+            send_socket(channel, sock)
 
     def renew_certificate(self) -> None:
         """Uses the new certificate of the worker for later connections."""

@@ -16,7 +16,6 @@ from grampus.domain.resources.quota import Quota
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.domain.service import WORKBENCH
 from grampus.domain.training.booking import Booking, Gpu, Restart
-from grampus.domain.training.checkpoint_paths import COPYING_VERSION
 from grampus.domain.workflow import PoolClaim, Task
 from grampus.ledger.access.events import AccessChanged
 from grampus.ledger.bookings.commands import Preempt, StartBooked
@@ -269,11 +268,9 @@ class ReadyTask(Struct, frozen=True):
     def booked_line(self) -> BookedLine:
         """The line of an endpoint or a booked task."""
         endpoint, needs = self.endpoint, self.needs
-        copies = self.restart is not None and self.restart.copies
-        definitions = max(self.definitions, COPYING_VERSION) if copies else self.definitions
         workers = PartialLine(
             self.group, self.spark, needs_jupyter(endpoint) if endpoint else self.notebook,
-            self.environment, self.secrets, definitions, self.claims, owner=self.owner,
+            self.environment, self.secrets, self.definitions, self.claims, owner=self.owner,
             detour=self.detour, needs_isolation=self.needs_isolation,
         )  # fmt: skip
         if needs is None:
@@ -498,7 +495,7 @@ class EnvironmentsReported(Struct, frozen=True):
     """The environments of a worker, and what its attempts wait for. The fields are as in `Load`."""
 
     session: int
-    environments: dict[str, EnvironmentState] | None
+    environments: dict[str, EnvironmentState]
     preparing: dict[int, str]
     unreached: dict[int, str] = {}
 

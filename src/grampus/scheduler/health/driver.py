@@ -8,14 +8,11 @@ from collections.abc import Sequence
 
 from grampus.clock import Clock
 from grampus.domain.health.tracker import Key, Record, Tracker, key_of
-from grampus.ledger.apply_versions import HEALTH_VERSION
 from grampus.ledger.health.commands import RecordConditions
 from grampus.ledger.health.queries import read_records, read_silenced
 from grampus.ledger.proposer import Proposer
-from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.scheduler.health.board import HealthBoard
-from grampus.scheduler.health.earlier_alerts import EarlierAlerts
 from grampus.scheduler.health.survey import Survey
 from grampus.scheduler.proposing import propose_as_leader
 from grampus.scheduler.workers.connections import WorkerConnections
@@ -41,7 +38,6 @@ class HealthDriver:
         self._proposer, self._query, self._clock = proposer, reads.query_with_retries, clock
         self._board, self._delay = board, delay
         self._survey = Survey(reads, clock, workers)
-        self._earlier_alerts = EarlierAlerts(proposer, reads, clock, self._survey)
         #: What the ledger has once `_pending` is committed.
         self._recorded: dict[Key, Record] = {}
         self._pending: RecordConditions | None = None
@@ -80,9 +76,6 @@ class HealthDriver:
             log.info("%s ended: %s", each.kind, each.cause)
 
     async def _record(self, tracker: Tracker, epoch: int) -> None:
-        if not await self._query(RunQueries.has_version, HEALTH_VERSION):
-            await self._earlier_alerts.send(epoch)
-            return
         self._pending = self._pending or await self._next_command(tracker, epoch)
         if self._pending and not await propose_as_leader(self._proposer, [self._pending], 0):
             self._pending = None

@@ -5,9 +5,8 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import NamedTuple
 
 import msgspec
 
@@ -49,14 +48,6 @@ _ENCODER = msgspec.json.Encoder()
 
 class ItemTooLarge(Exception):
     """An element of a list has more than MAX_ITEM_BYTES."""
-
-
-class LargeLists(NamedTuple):
-    """What it takes to make lists of references, which need apply version 9."""
-
-    proposer: Proposer
-    #: Returns True if all workers can read them.
-    are_readable: Callable[[], bool]
 
 
 async def add_items(
@@ -123,7 +114,7 @@ async def do_map_work(
     epoch: int,
     work: OpenWork,
     outputs: TaskOutputs,
-    large: LargeLists | None = None,
+    proposer: Proposer,
 ) -> Command | None:
     """Returns the command for a piece of work of a task with `map` that is RUNNING. Returns None if
     its run was deleted meanwhile."""
@@ -132,7 +123,7 @@ async def do_map_work(
     sizes = await reads.query_with_retries(map_results_size, work.run, work.index)
     if sizes is None:
         return None
-    refers = large is not None and await _should_refer(reads, work, sizes, large)
+    refers = await _should_refer(reads, work, sizes)
     output, reason, size = None, "", sizes.inline if refers else sizes.total
     if size <= IN_MEMORY_LIMIT:
         try:
@@ -141,9 +132,8 @@ async def do_map_work(
                 values = await reads.query_with_retries(read_results, work)
                 if values is None:
                     return None
-                output, needs = await _store(work, values, outputs, refers, large is not None)
-            if large is not None:
-                await keep_listed(large.proposer, clock, work, output, needs)
+                output, needs = await _store(work, values, outputs, refers)
+            await keep_listed(proposer, clock, work, output, needs)
         except OutputLost as error:
             # Users read the results too. So this is a failure even if no task uses them.
             reason = str(error)
@@ -152,15 +142,12 @@ async def do_map_work(
     return CollectMap(clock.now(), epoch, work.run, work.index, work.opened, output, reason)
 
 
-async def _should_refer(
-    reads: RunReaders, work: OpenWork, sizes: ResultSizes, large: LargeLists
-) -> bool:
-    """Lists that worked with earlier releases stay readable for their workers, and JSON stays JSON
-    as long as that works."""
+async def _should_refer(reads: RunReaders, work: OpenWork, sizes: ResultSizes) -> bool:
+    """Small lists hold their elements, and JSON stays JSON as long as that works."""
     if sizes.total > IN_MEMORY_LIMIT:
         return True
     if sizes.pickled:
-        return sizes.total > MAX_JOINED_BYTES and large.are_readable()
+        return sizes.total > MAX_JOINED_BYTES
     is_too_large = sizes.largest > MAX_ITEM_BYTES or sizes.total > MAX_LIST_BYTES
     is_python = isinstance(work.task.action, Python)
     return is_too_large and is_python and await reads.query_with_retries(_is_mapped, work)
@@ -194,15 +181,14 @@ async def _store(
     values: Sequence[Value | None],
     outputs: TaskOutputs,
     refers: bool,
-    locates: bool,
 ) -> tuple[Value, tuple[str, ...]]:
     """Returns the list of these values, and the blobs that it needs. It is stored as a blob if it
-    is long. `locates`: see `ResultList`. Raises OutputLost."""
+    is long. Raises OutputLost."""
     # A cleanup should not wait for a day.
     wait = MAX_WAIT_MS if work.kind == "partial" else MAX_COLLECT_WAIT_MS
     read = partial(outputs.read, work.run, work.task.name, max_wait=wait)
     read_end = partial(outputs.read_end, work.run, work.task.name, max_wait=wait)
-    results, listed = [value or _NULL for value in values], ResultList(locates)
+    results, listed = [value or _NULL for value in values], ResultList()
     # If one could not be read before, a new try does not read all the others first.
     for value in results:
         if outputs.is_awaited(work.run, value):

@@ -40,12 +40,10 @@ class _Contained:
 
 
 class ResultList:
-    """A pickled list that contains results or refers to them. Add them in order."""
+    """A pickled list that contains results or refers to them. Add them in order. Its outline says
+    which blob each result is, so that another `map` can pass them on by reference."""
 
-    def __init__(self, locates: bool = True) -> None:
-        """`locates`: its outline says which blob each result is, so that another `map` can pass
-        them on by reference."""
-        self._locates = locates
+    def __init__(self) -> None:
         self._items: list[object] = []
         self._outlines: list[bytes | None] = []
         #: For each blob, by its place in the list, an outline that only says where it is.
@@ -89,19 +87,13 @@ class ResultList:
         number, outline = len(self._items), trailer.outline
         preview = trailer.description.preview or Preview("Python object")
         self._items.append(item)
-        if self._locates:
-            self.needs |= dict.fromkeys(trailer.description.needs)
+        self.needs |= dict.fromkeys(trailer.description.needs)
         if number < MAX_ROWS:
             text = preview.text[:_SHOWN_CHARACTERS] + "…" * (len(preview.text) > _SHOWN_CHARACTERS)
             self._rows.append(
                 (str(number), preview.type, " x ".join(map(str, preview.shape)), text)
             )
-        if (
-            self._locates
-            and outline is not None
-            and value.blob is not None
-            and value.encoding != "notebook"
-        ):
+        if outline is not None and value.blob is not None and value.encoding != "notebook":
             reference, opaque = _reference(value, trailer), {"opaque": f"large {preview.type}"}
             self.needs[value.blob] = None
             self._short_outlines[number] = located(msgspec.json.encode(opaque), reference, True)

@@ -32,7 +32,7 @@ from grampus.scheduler.expressions.process import StartQuestion
 _BYTES_PER_DECISION = 2_500
 
 
-def prepare_start(work: OpenWork, workers_can_pass: bool) -> OpenWork:
+def prepare_start(work: OpenWork) -> OpenWork:
     """Returns the work with a template for each param, and with only the outputs that the leader
     has to read. Raises ValueError or RecursionError if a dynamic call has invalid params."""
     if work.task.dynamic and not work.has_sub_run:
@@ -41,8 +41,7 @@ def prepare_start(work: OpenWork, workers_can_pass: bool) -> OpenWork:
     assert isinstance(action, StartWorkflow)
     if work.bound is None:
         return work
-    # Workers of earlier releases would give a task what the params show.
-    arguments = work.arguments if workers_can_pass else {}
+    arguments = work.arguments
     large = too_large_to_show(arguments)
     passed = [name for name, x in arguments.items() if x.encoding == "pickle" or name in large]
     work = replace(work, bound=replace(work.bound, passed=tuple(passed), untyped=action.untyped))
@@ -98,7 +97,7 @@ async def decide_start(evaluator: Evaluator, work: OpenWork, scope: Scope) -> De
     if found.reason:
         warnings.append(found.reason)
     if found.changed:
-        advice = "Correct the param's annotation, pass a whole result, or upgrade old workers"
+        advice = "Correct the param's annotation, or pass a whole result"
         warnings.append(f"{_describe_changes(action, found)}. {advice}")
     params = msgspec.json.encode({**found.params, PASSED: work.bound.passed})
     return Decision(*key, "go", ". ".join(warnings), start=NewRun(work.bound.version, params))

@@ -36,8 +36,6 @@ from grampus.domain.values.references import Reference
 from grampus.domain.workflow import Approve, Python, StartWorkflow
 from grampus.errors import GrampusError
 from grampus.ledger.apply_versions import (
-    BOUND_CALL_VERSION,
-    LARGE_VALUE_VERSION,
     TEMPLATE_WARNING_VERSION,
 )
 from grampus.ledger.proposer import Proposer
@@ -61,7 +59,7 @@ from grampus.scheduler.work.background_work import (
     WorkKey,
 )
 from grampus.scheduler.work.batch_work import collect_batches
-from grampus.scheduler.work.map_work import ItemTooLarge, LargeLists, add_items, do_map_work
+from grampus.scheduler.work.map_work import ItemTooLarge, add_items, do_map_work
 from grampus.scheduler.work.outputs import Blobs, OutputLost, TaskOutputs
 from grampus.scheduler.work.start_work import (
     advice_on_json,
@@ -111,14 +109,10 @@ class WorkDriver:
         blobs: Callable[[], Blobs],
         propose: Callable[..., Awaitable[list[object]]],
         delays: dict[WorkKey, str] | None = None,
-        workers_know: Callable[[int], bool] = lambda version: True,
     ) -> None:
         """`queries` are for the event loop. `blobs` returns the blobs of the cluster. `propose` is
         `Leadership.propose_reports`: it also starts the tasks that decisions make ready.
-        `delays` gets the reasons for which pieces of work could not be done yet. `workers_know`
-        returns True if all workers support an apply version."""
-        self._large_lists = LargeLists(proposer, partial(workers_know, LARGE_VALUE_VERSION))
-        self._workers_know = workers_know
+        `delays` gets the reasons for which pieces of work could not be done yet."""
         self._proposer = proposer
         self._reads = reads
         self._queries = queries
@@ -273,8 +267,7 @@ class WorkDriver:
 
     async def _map_command(self, epoch: int, work: OpenWork) -> Command | None:
         """Returns the result of `do_map_work`. Raises StillUnderWay."""
-        large = self._large_lists if self._queries.has_version(LARGE_VALUE_VERSION) else None
-        given = self._reads, self._clock, epoch, work, self._outputs, large
+        given = self._reads, self._clock, epoch, work, self._outputs, self._proposer
         if work.kind == "fill":  # It reads no outputs.
             return await do_map_work(*given)
         key = work.run, work.index, work.opened
@@ -300,7 +293,7 @@ class WorkDriver:
         max_bytes = MAX_INPUT_BYTES + (MAX_EVENT_BYTES if MARK in work.params else 0)
         if starts is not None and not has_list:
             try:
-                work = prepare_start(work, self._workers_know(BOUND_CALL_VERSION))
+                work = prepare_start(work)
             except (ValueError, RecursionError) as error:
                 return Decision(*key, "fail", f"the params of the call are invalid: {error}")
         try:

@@ -15,7 +15,6 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
-from grampus.cluster.streams.detours import EARLIER_RELEASE
 from grampus.cluster.streams.grants import StreamGrants
 from grampus.cluster.streams.jobs import STREAM_BYTES
 from grampus.domain.cluster.bucket import BucketUnavailable
@@ -112,9 +111,6 @@ class BlobHandler:
         if isinstance(message, GetBlob) and message.was_wrong:
             self._blobs.distrust(message.hash)
         found = await self._find(message, worker, now)
-        if self.streams is not None and worker and _lacks_streams(message, found):
-            at = asyncio.get_running_loop().time()
-            self.streams.detours.add(f"{WORKER}/{worker}", EARLIER_RELEASE, at)
         is_large_read = isinstance(message, GetBlob) and found.size > PIECE_BYTES
         begins_upload = isinstance(message, HasBlob) and found.received == 0 and found.size < 0
         if self._bucket is not None and (is_large_read or begins_upload):
@@ -254,10 +250,3 @@ class BlobHandler:
                     self._blobs.discard_upload(message.hash, worker)
                     raise Refused(_DISK_FULL) from None
                 return BlobPiece(self._blobs.size(message.hash))
-
-
-def _lacks_streams(message: HasBlob | GetBlob | PutBlob, found: BlobPiece) -> bool:
-    """Returns True if a worker of an earlier release moves a large blob."""
-    if isinstance(message, PutBlob):
-        return message.size > STREAM_BYTES and not message.knows_streams
-    return isinstance(message, GetBlob) and found.size > STREAM_BYTES and message.streams is None

@@ -230,9 +230,7 @@ class WorkerConnections:
         self.unisolated = UnisolatedWorkers(self._registrations)
         #: `Register.definitions`, by session.
         self._definitions: dict[int, int] = {}
-        self._takes_visits: set[int] = set()
         self._visit_pacing = VisitPacing()
-        self._gives_diagnostics: set[int] = set()
         self._gangs = gangs
         #: The last `Ping.skew`, by session.
         self._skews: dict[int, int] = {}
@@ -393,8 +391,6 @@ class WorkerConnections:
             self._known_loads.pop(session, None)
             self._registrations.pop(session, None)
             self._definitions.pop(session, None)
-            self._takes_visits.discard(session)
-            self._gives_diagnostics.discard(session)
             self._boots.pop(session, None)
             self._skews.pop(session, None)
             self._results.pop(session, None)
@@ -449,10 +445,6 @@ class WorkerConnections:
         self._boots[answer] = message.name, message.boot
         self._registrations[answer] = message
         self._definitions[answer] = message.definitions
-        if message.takes_visits:
-            self._takes_visits.add(answer)
-        if message.gives_diagnostics:
-            self._gives_diagnostics.add(answer)
         self._results[answer] = set(message.results)
         # The next load is passed on even if it is the same as the last one: a request to make an
         # environment may be lost with the old connection.
@@ -475,10 +467,7 @@ class WorkerConnections:
             answer,
             self._directory.servers(),
             self._logs is not None,
-            self._find_deleted is not None,
-            self._cluster_size(),
-            self._logs is not None and self._report_writer.takes_metrics(),
-            drains=self._departures is not None,
+            workers=self._cluster_size(),
             api=self.api_urls(),
         )
 
@@ -589,8 +578,6 @@ class WorkerConnections:
         self._known_loads.clear()
         self._registrations.clear()
         self._definitions.clear()
-        self._takes_visits.clear()
-        self._gives_diagnostics.clear()
         self._boots.clear()
         self._skews.clear()
         self._results.clear()
@@ -601,11 +588,6 @@ class WorkerConnections:
             else:
                 connection.send(Goodbye(reason))
                 connection.close(reason)
-
-    def all_know(self, version: int, workers: Collection[str]) -> bool:
-        """Returns True if these workers are all connected, and support an apply version."""
-        sessions = (session for session, known in self._definitions.items() if known >= version)
-        return {self._names.get(session) for session in sessions}.issuperset(workers)
 
     def registered(self) -> Collection[str]:
         """Returns the names of the workers that have a control connection."""
@@ -620,8 +602,6 @@ class WorkerConnections:
         if request.session not in self._control:
             raise ServerUnreachable("the task's worker is not connected")
         worker = self._names[request.session]
-        if request.session not in self._takes_visits:
-            raise Refused(f"worker {worker} is too old for this: install the newest Grampus there")
         answer = await self.request_worker(worker, request, within)
         if isinstance(request, UseCommand) and isinstance(answer, CommandState):
             size = len(request.stdin) + len(answer.stdout) + len(answer.stderr)
@@ -632,8 +612,6 @@ class WorkerConnections:
         """Passes the question to the worker of its session."""
         if question.session not in self._control:
             raise ServerUnreachable("it is not connected to the leader")
-        if question.session not in self._gives_diagnostics:
-            raise Refused("it runs an older Grampus")
         return await self.request_worker(self._names[question.session], question, within)
 
     async def request_worker(self, worker: str, message: Message, within: float) -> Message:

@@ -34,10 +34,8 @@ class GangWarnings:
         if report.state != AttemptState.SUCCEEDED or (found := self._find(report)) is None:
             return report
         run, graph, index, attempt = found
-        # Workers of early releases send no warnings.
-        own = report.warnings or [f"did not keep {x}" for x in report.files.left_out.splitlines()]
         if index not in graph.gangs or index in graph.helpers:
-            return replace(report, warnings=within_limits(own))
+            return report
         self._left_out[report.session, report.n] = report.files.left_out
         if len(self._left_out) > _MAX_REMEMBERED:
             del self._left_out[next(iter(self._left_out))]
@@ -47,7 +45,7 @@ class GangWarnings:
             committed = msgpack.decode(files, type=KeptFiles).left_out if files else ""
             texts.append(self._left_out.get((session, n), committed))
         warnings = [f"did not keep {line}" for line in unmatched_by_all(texts)]
-        warnings += [each for each in own if not each.endswith(UNMATCHED)]
+        warnings += [each for each in report.warnings if not each.endswith(UNMATCHED)]
         return replace(report, warnings=within_limits(warnings))
 
     def _find(self, report: Report) -> tuple[str, Graph, int, int] | None:

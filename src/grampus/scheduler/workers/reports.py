@@ -14,8 +14,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from grampus.clock import Clock
 from grampus.domain.cache.entries import CachedResult
 from grampus.domain.run import FINAL_ATTEMPT, AttemptState
-from grampus.domain.run_warnings import within_limits
-from grampus.domain.training.gang_files import UNMATCHED
 from grampus.domain.values.hash_lists import unpack_hashes
 from grampus.errors import GrampusError
 from grampus.ledger.bookings.commands import ReportAttempt2
@@ -70,10 +68,6 @@ class ReportWriter:
         #: Those with long lists, by session and number.
         self._long: dict[tuple[int, int], tuple[Connection[Message], Report, int]] = {}
         self._has_long = asyncio.Event()
-
-    def takes_metrics(self) -> bool:
-        """Returns True if all servers know summaries of metrics, and so their stream."""
-        return self._takes_partial()
 
     def add(
         self, connection: Connection[Message], reports: list[tuple[Report | ReportHealth, int]]
@@ -180,11 +174,6 @@ class ReportWriter:
             return None
         warnings = report.warnings
         is_success = report.state == AttemptState.SUCCEEDED
-        if is_success and not warnings and report.files is not None:
-            # Workers of earlier releases send no warnings, and succeed without these files.
-            # `GangWarnings` has dealt with unmatched patterns.
-            lines = [x for x in report.files.left_out.splitlines() if not x.endswith(UNMATCHED)]
-            warnings = within_limits(f"did not keep {line}" for line in lines)
         has_details = warnings or report.image or report.cache or report.startup
         if not has_details or not self._takes_warnings():
             return None

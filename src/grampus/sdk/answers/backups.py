@@ -55,7 +55,7 @@ class UpkeepInfo(Struct, frozen=True):
     """The automatic backups and the scrubs of all servers."""
 
     servers: list[ServerUpkeep]
-    #: The servers that don't respond, or run an earlier release.
+    #: The servers that don't respond.
     silent: list[str]
     #: Whether you have saved the key to secrets and passwords; None if there are none.
     is_key_saved: bool | None

@@ -48,7 +48,6 @@ class WorkflowVersion(Struct, frozen=True, kw_only=True):
     """A version of a workflow, without its definition: see `Client.workflow`.
 
     `trial`: whether this version was only run as a trial, and not applied.
-    `task_count`: None from servers before 0.5.0, which always send the tasks.
     `outdated`: how many of its dates are outdated; only from `Client.workflows`.
     `failing`: whether its newest finished date has failed; only from `Client.workflows`.
     `author`: who applied it; None if that is not known.

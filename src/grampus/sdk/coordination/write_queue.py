@@ -17,14 +17,12 @@ import msgspec
 from grampus.clock import SystemClock
 from grampus.errors import (
     GrampusError,
-    InvalidInput,
     NoQuorum,
     NotLeader,
     Overloaded,
     ServerUnreachable,
     SessionUnknown,
     UsageError,
-    VersionMismatch,
     WritesNotSent,
 )
 from grampus.http_client.transport import Transport
@@ -262,10 +260,6 @@ class _Sender:
             )
         except SessionUnknown:
             self._session = 0
-            raise
-        except InvalidInput as error:
-            if any("sequence" in (each.field or "") for each in error.problems):
-                raise VersionMismatch("a queue needs the newest Grampus on every server") from error
             raise
         except Overloaded:
             self._transport.demote_first()

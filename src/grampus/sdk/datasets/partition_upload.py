@@ -21,7 +21,7 @@ from grampus.datasets.progress import Progress
 from grampus.domain.datasets.partition_names import LOOSE, takes_all
 from grampus.domain.datasets.partitions import MAX_STAGED_AT_ONCE, Partition, PartitionChange
 from grampus.domain.datasets.versions import MAX_BLOBS, unpack_hashes
-from grampus.errors import NotFound, Refused, UsageError
+from grampus.errors import Refused, UsageError
 from grampus.http_client.transport import Transport
 from grampus.sdk.answers.datasets import DatasetVersion, FileCounts
 from grampus.sdk.datasets.addresses import Address
@@ -67,11 +67,8 @@ class PartitionUpload:
         self.counts, self.folders = FileCounts(), list[Path]()
 
     def check_access(self) -> None:
-        """Checks the name, your rights and the cluster's version before anything is read."""
-        try:
-            self._send([])
-        except NotFound:
-            raise Refused("this server has no partitions yet: upgrade it") from None
+        """Checks the name and your rights before anything is read."""
+        self._send([])
 
     def stage(self, root: Path, replaces: bool) -> dict[str, Any]:
         address, latest = self._address, self._latest

@@ -17,10 +17,8 @@ from grampus.errors import (
     MAX_PROBLEMS,
     Forbidden,
     InvalidInput,
-    NotFound,
     OutcomeUnknown,
     Problem,
-    VersionMismatch,
 )
 from grampus.http_client.problems import RefusedParts
 from grampus.http_client.transport import Transport, encode_json, time_to_check
@@ -43,14 +41,13 @@ from grampus.sdk.loading.project.tree import Project
 from grampus.sdk.publishing.code_checks import check_code
 from grampus.sdk.publishing.notebook_params import with_written_params
 from grampus.sdk.publishing.refusals import NOTHING, locate_items, refusal, with_outcome
-from grampus.sdk.publishing.server import Server, for_cluster
+from grampus.sdk.publishing.server import Server
 from grampus.system.portable import relative_name
 from grampus.system.project_root import find_root
 
 #: How many definitions a busy server checks and compares in a second.
 _ITEMS_PER_S = 20
 _SETTING = re.compile(r"(pools|alerts)[.\[](\d+)")
-_TOO_OLD = "this cluster does not support deployments: install the newest Grampus on every server"
 
 
 class _Member(Struct):
@@ -63,7 +60,6 @@ class _Source(Struct):
     number: int
     commit: str
     members: list[_Member]
-    takes_ancestors: bool = False
 
 
 def deploy(
@@ -80,11 +76,8 @@ def deploy(
 ) -> Deployment:
     """See `Client.deploy`."""
     file, git_notes = project.file, check_repository(project.root)
-    try:
-        # Before the files are read, so that a deployment that finishes meanwhile is noticed.
-        source = Server(transport).api.get(f"/sources/{file.name}", _Source)
-    except NotFound as error:
-        raise VersionMismatch(_TOO_OLD) from error
+    # Before the files are read, so that a deployment that finishes meanwhile is noticed.
+    source = Server(transport).api.get(f"/sources/{file.name}", _Source)
     checkout = read_checkout(project.root)
     try:
         loaded, dags = load_project(project), Dags()
@@ -109,10 +102,9 @@ def deploy(
         "pools": _pools_of(file),
         "prune": prune, "take_over": take_over, "confirmed": confirmed, "after": source.number,
         "older": is_ancestor(project.root, checkout.commit, source.commit),
+        "ancestors": list_ancestors(project.root, checkout.commit, source.commit),
+        "whole": project.whole is not None,
     }  # fmt: skip
-    if source.takes_ancestors:
-        options["ancestors"] = list_ancestors(project.root, checkout.commit, source.commit)
-        options["whole"] = project.whole is not None
     files = [_as_text(project.name_of(each.source)) for each in loaded]
     stored = {each.bundle for each in source.members}
     if on_joining and not dry_run and any(t.writes for x in loaded for t in x.workflow.tasks):
@@ -155,7 +147,7 @@ def _send(
 ) -> Deployment:
     """`stored`: bundles that the cluster is known to have."""
     server = Server(transport)
-    loaded = [with_written_params(transport, each) for each in for_cluster(transport, loaded)]
+    loaded = [with_written_params(transport, each) for each in loaded]
     code = check_code(server, loaded)
     if code.errors:
         raise with_outcome(InvalidInput(code.errors), NOTHING)
@@ -175,8 +167,6 @@ def _send(
         problems = [_locate(each, project) for each in locate_items(error.problems, loaded)]
         failure = InvalidInput(problems) if isinstance(error, InvalidInput) else refusal(problems)
         raise with_outcome(failure, NOTHING) from None
-    except NotFound as error:
-        raise VersionMismatch(_TOO_OLD) from error
     except OutcomeUnknown as error:
         raise with_outcome(error, "all was deployed, or nothing: run it again") from None
     notes = [f"{name}: {text}" for name, texts in code.notes.items() for text in texts]

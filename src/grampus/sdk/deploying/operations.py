@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from grampus.errors import NotFound, Refused, VersionMismatch
+from grampus.errors import Refused
 from grampus.sdk.answers import (
     Applied,
     Deployment,
@@ -91,10 +91,7 @@ class DeploymentOperations(WorkflowOperations):
         found = self._api.get(path, dict[str, Any])
         body = {"after": found["number"], "dry_run": dry_run, "take_over": take_over}
         work = len(found["members"]) // 20
-        try:
-            return self._api.post(f"{path}/rollback", Deployment, body, idempotent=False, work=work)
-        except NotFound as error:
-            raise VersionMismatch("upgrade the servers to roll back a deployment") from error
+        return self._api.post(f"{path}/rollback", Deployment, body, idempotent=False, work=work)
 
     def roll_back_workflow(self, name: str, version: int | None = None) -> WorkflowRollback:
         """Republishes an earlier version of a workflow, including its code. The default is the

@@ -175,13 +175,13 @@ class Caller:
     def result_of(self, call: Pending) -> Any:
         self._check_thread()
         result = self._driver.result_of(call)
-        if is_large(call) and not self._history.is_legacy:
+        if is_large(call):
             self._large.add(call, result)
         return result
 
     def _returned(self, calls: list[Pending]) -> list[Any]:
         """Returns the results of ended calls, without loading large ones that nobody reads here."""
-        large = 0 if self._history.is_legacy else sum(map(is_large, calls))
+        large = sum(map(is_large, calls))
         stays = 0 < large <= MAX_REFERENCES and is_only_passed_on()
         return [Stored(c) if stays and is_large(c) else self.result_of(c) for c in calls]
 
@@ -268,7 +268,7 @@ class Caller:
     def _encode(self, name: str, given: Given) -> Arguments:
         history, (args, kwargs) = self._history, self._large.with_references(given)
         try:
-            arguments = encode_arguments(args, kwargs, history.folders, history.is_legacy)
+            arguments = encode_arguments(args, kwargs, history.folders)
         except ValueError as error:
             self.refuse(f"an argument of {name} {error}")
         if len(arguments.futures) > MAX_INPUTS:

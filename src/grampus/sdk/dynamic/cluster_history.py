@@ -57,7 +57,7 @@ _BINARY = {"Content-Type": "application/octet-stream"}
 def drive(function: Callable[..., Any], spec: Spec) -> Any:
     """Runs the attempt of a driver, and returns the function's result."""
     assert isinstance(spec.task.action, Python)
-    if is_legacy := not spec.task.action.args.get(SUSPENDS):
+    if not spec.task.action.args.get(SUSPENDS):
         EFFECTS.record("an earlier release published this version. Deploy it again for new runs")
     EFFECTS.watch_fields(Context, "attempt", "fencing_token")
     if spec.attempt > 1:
@@ -74,7 +74,7 @@ def drive(function: Callable[..., Any], spec: Spec) -> Any:
         function,
         params,
         spec.task.action.args["tasks"],
-        ClusterHistory(spec, is_legacy),
+        ClusterHistory(spec),
         warn,
         checks,
         spec.task.action.args.get("data_rules", 0),
@@ -82,10 +82,9 @@ def drive(function: Callable[..., Any], spec: Spec) -> Any:
 
 
 class ClusterHistory:
-    def __init__(self, spec: Spec, is_legacy: bool = False) -> None:
+    def __init__(self, spec: Spec) -> None:
         self._spec, self._pid = spec, os.getpid()
         self.folders = OwnFolders(spec.bundle or "", spec.scratch, source=spec.source)
-        self.is_legacy = is_legacy
         self.runs_batches = True
         if not attempt_addresses():
             _exit("the workflow function has no server to connect to yet", REPLAY_EXIT)

@@ -70,7 +70,7 @@ class LocalHistory:
         self._tasks = {task.name: task for task in workflow.tasks}
         self._run_call = run_call
         self.folders = OwnFolders()
-        self.is_legacy = self.runs_batches = False
+        self.runs_batches = False
         self._counts = Counter[str]()
         self._blobs: dict[str, bytes] = {}
         self._outcomes: dict[int, CallOutcome] = {}

@@ -41,8 +41,6 @@ class History(Protocol):
 
     #: The folders that only this process has.
     folders: OwnFolders
-    #: True for a version from before apply version 10, whose arguments must keep their bytes.
-    is_legacy: bool
     #: False where a call costs nothing, so that `batch` would only coarsen its retries.
     runs_batches: bool
 
@@ -166,7 +164,6 @@ class FinishedHistory:
     def __init__(self, first: Replay) -> None:
         self._first = first
         self.folders = first.history.folders
-        self.is_legacy = first.history.is_legacy
         self.runs_batches = first.history.runs_batches
 
     def exchange(self, request: Exchange) -> HistoryPage:

@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from grampus.errors import InvalidInput, ProtocolError
+from grampus.errors import ProtocolError
 from grampus.http_client.transport import Transport
 
 T = TypeVar("T")
@@ -43,13 +43,7 @@ class Documents:
     ) -> T:
         """Returns an answer with a definition. Its URLs contain their passwords only if `passwords`
         is True."""
-        if not passwords:
-            return self.get(path, answer, query)
-        try:
-            return self.get(path, answer, {**query, "passwords": "true"})
-        except InvalidInput:
-            # An earlier release does not know this parameter, and does not hide passwords.
-            return self.get(path, answer, query)
+        return self.get(path, answer, {**query, "passwords": "true" if passwords else None})
 
     def post(
         self,

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 
 from msgspec import Struct
 
+from grampus.domain.definition.version import OLDEST_DEFINITIONS
 from grampus.errors import InvalidInput, VersionMismatch
 from grampus.sdk.http.documents import Documents
 
@@ -17,7 +18,7 @@ UPGRADE = "which the cluster does not support: install the newest Grampus on eve
 
 
 class _Cluster(Struct):
-    apply_version: int = 1
+    apply_version: int
 
 
 def cluster_version(api: Documents) -> int:
@@ -26,15 +27,12 @@ def cluster_version(api: Documents) -> int:
 
 
 @contextmanager
-def needing(api: Documents, version: int, what: str | Callable[[int], str]) -> Iterator[None]:
+def needing(api: Documents, version: int, what: Callable[[int], str]) -> Iterator[None]:
     """Raises VersionMismatch in place of InvalidInput if the cluster is below an apply version.
-
-    `what` begins the message, and is "" if the request needs nothing new. A function gets the
-    version of the cluster."""
+    `what` gets the version of the cluster, and returns the beginning of the message."""
     try:
         yield
     except InvalidInput as error:
-        if not what or version == 1 or (known := cluster_version(api)) >= version:
+        if version <= OLDEST_DEFINITIONS or (known := cluster_version(api)) >= version:
             raise
-        text = what if isinstance(what, str) else what(known)
-        raise VersionMismatch(f"{text}, {UPGRADE}") from error
+        raise VersionMismatch(f"{what(known)}, {UPGRADE}") from error

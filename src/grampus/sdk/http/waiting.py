@@ -1,10 +1,7 @@
 """Waits for the end of a run, and repeats reads for other waits.
 
-The server is requested to delay its answer until the end of the run.
-
-An older server answers immediately. It is polled, often at first and then less and less, so that
-the end is noticed with a delay of at most a tenth of the time that the run took. While no server
-answers, the wait continues for up to a minute.
+The server is asked to delay its answer until the end of the run. While no server answers, the wait
+continues for up to a minute.
 """
 
 from __future__ import annotations

@@ -52,8 +52,7 @@ class Published(Struct, frozen=True):
 
     version: int
     called: frozenset[str]
-    #: None if the server cannot list its bundle.
-    bundled: Modules | None
+    bundled: Modules
 
 
 def files_of(bundle: bytes | None) -> list[str]:
@@ -105,7 +104,7 @@ def judge(
     missing = f"the module `{module}` is not among the files of the workflow"
     declare = f"`installed: [{top}]` at the top of the file"
     fix = f"put {file} next to the workflow file; if the workers have it installed, write {declare}"
-    if published is not None and published.bundled is not None:
+    if published is not None:
         if module in published.bundled:
             text = f"{missing}, as it was in version {published.version}: {fix}"
             return Problem(text, field=field), True

@@ -37,9 +37,8 @@ def find_gateways(api: Transport, service: str) -> Gateways:
     """Returns the gateways of all servers that answer. Raises GrampusError if none does, or if
     there is no such service."""
     if (api.address.token or "").startswith(_OWN_TOKENS):
-        # Servers of earlier releases lack the route, and accept only the token of the service.
-        # A token that is limited to certain operations also has to fetch that one.
-        with suppress(NotFound, Forbidden):
+        # A token that is limited to certain operations has to fetch the service's token.
+        with suppress(Forbidden):
             return _with_own_token(api, service)
     return _with_service_token(api, service)
 

@@ -26,7 +26,7 @@ from grampus.domain.model import (
     read_reference,
 )
 from grampus.domain.validation.model import check_alias, check_model_name
-from grampus.errors import InvalidInput, NotFound, Problem, Refused, VersionMismatch
+from grampus.errors import InvalidInput, Problem, Refused
 from grampus.http_client.author import author
 from grampus.http_client.problems import MissingFiles
 from grampus.http_client.transport import Transport
@@ -234,13 +234,6 @@ class Models:
                 return self._api.post(path, AddedModel, body, headers=headers)
             except MissingFiles as error:
                 upload_parts(self._transport, parts, error.missing, on_progress)
-            except NotFound as error:
-                if "there is nothing at" in str(error):
-                    raise VersionMismatch(
-                        "this server does not know models: install the newest Grampus on every"
-                        " server"
-                    ) from error
-                raise
         raise Refused("the servers lose the files that were uploaded: look at their disks")
 
     def list(self) -> Iterator[ModelInfo]:
@@ -312,17 +305,9 @@ class Models:
                 raise InvalidInput([Problem(text, found=repr(model), allowed=allowed)])
             (alias,) = aliases
         path = f"{_model_path(name)}/aliases/{segment(alias)}/rollback"
-        try:
-            return self._api.post(
-                path, ModelRollback, {"version": to}, headers=self._by(), idempotent=False
-            )
-        except NotFound as error:
-            if "there is nothing at" in str(error):
-                raise VersionMismatch(
-                    "this server cannot roll back an alias: install the newest Grampus on every"
-                    " server, or use `grampus model alias`"
-                ) from error
-            raise
+        return self._api.post(
+            path, ModelRollback, {"version": to}, headers=self._by(), idempotent=False
+        )
 
     def alias(
         self, name: str, alias: str, version: int | str, *, if_version: int | None = None

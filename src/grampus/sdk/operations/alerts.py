@@ -61,9 +61,7 @@ class Alerts:
         `tags`, `owners`: only workflows that have all of them."""
         kinds = as_list(on)
         body = {"on": kinds, "to": to or None, "run": run or None, "workflows": workflows}
-        # Earlier servers refuse these fields, even if they are empty.
-        labels = {"tags": as_list(tags), "owners": as_list(owners)}
-        body |= {field: values for field, values in labels.items() if values}
+        body |= {"tags": as_list(tags), "owners": as_list(owners)}
         return self._api.post(RULES, AlertRule, body)
 
     def rules(self) -> list[AlertRule]:

@@ -276,10 +276,8 @@ class ClusterOperations(Operations):
         """Writes the key that opens the secrets in backups. Returns False, and writes nothing, if
         there are no secrets, or if the cluster cannot open them itself."""
         try:
-            response = self._transport.request("GET", BACKUP_KEY, allow_missing=True)
+            response = self._transport.request("GET", BACKUP_KEY)
         except Refused:
-            return False
-        if response.status_code == 404:  # A server of an earlier release.
             return False
         keys = msgspec.json.decode(response.content, type=_BackupKey).keys
         if not keys:

@@ -9,7 +9,6 @@ from grampus.sdk.answers import HookInfo, ListenerList, SavedHook, SentEvent, To
 from grampus.sdk.http.documents import API
 from grampus.sdk.http.naming import idempotency_key, segment
 from grampus.sdk.http.subscriptions import Source, Subscription
-from grampus.sdk.http.versions import needing
 from grampus.sdk.operations.base import Operations
 
 
@@ -38,9 +37,7 @@ class HookOperations(Operations):
             `secret`.
         """
         body = {"scheme": scheme, "secret": secret}
-        new = f"this hook needs the scheme {scheme}" if scheme in ("stripe", "slack") else ""
-        with needing(self._api, 8, new):
-            return self._api.put(f"/hooks/{segment(name)}", SavedHook, body=body)
+        return self._api.put(f"/hooks/{segment(name)}", SavedHook, body=body)
 
     def delete_hook(self, name: str) -> None:
         """Deletes a webhook. Events that it already received still start runs. Raises NotFound."""

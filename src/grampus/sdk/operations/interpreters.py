@@ -162,7 +162,7 @@ class Interpreters:
 
 
 def _setup_field(setup: Mapping[str, object] | None) -> dict[str, object]:
-    """Returns the field of a request. Old servers refuse it, so an empty one is left out."""
+    """Returns the field of a request. An empty setup is left out."""
     return {"setup": dict(setup)} if setup else {}
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
 from typing import BinaryIO
 from urllib.parse import quote
 
@@ -14,12 +13,9 @@ from grampus.domain.copy_status import CopyReport
 from grampus.domain.note_path import FILE_LIMIT, describe_too_large
 from grampus.domain.note_sync import Edit, EditResult, FolderChanges
 from grampus.errors import (
-    InvalidInput,
-    NotFound,
     ProtocolError,
     ServerUnreachable,
     TooLarge,
-    VersionMismatch,
 )
 from grampus.http_client.connections import ExchangeFailed, StreamedResponse
 from grampus.http_client.file_body import FileBody, storing_time
@@ -40,8 +36,8 @@ class _Urls(msgspec.Struct):
 
 
 class NoteSync:
-    """The notes for a program that mirrors them. Each method can be repeated, and raises
-    VersionMismatch if the cluster is too old. The limits are in `domain.note_sync`."""
+    """The notes for a program that mirrors them. Each method can be repeated.
+    The limits are in `domain.note_sync`."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
@@ -50,10 +46,7 @@ class NoteSync:
     def changes(self, folder: str, cursor: str = "") -> FolderChanges:
         """Returns what has changed below a folder since the answer that had this cursor, or
         everything. It includes every save that was answered before."""
-        with _supported():
-            return self._api.get(
-                f"{SYNC}/changes", FolderChanges, {"folder": folder, "cursor": cursor}
-            )
+        return self._api.get(f"{SYNC}/changes", FolderChanges, {"folder": folder, "cursor": cursor})
 
     def change(
         self, edits: Sequence[Edit], *, author: str, by_run: bool = False
@@ -62,18 +55,16 @@ class NoteSync:
 
         `by_run`: also replace what runs have saved meanwhile."""
         body, headers = {"items": edits, "by_run": by_run}, {"Grampus-Author": quote(author)}
-        with _supported():
-            return self._api.post(
-                f"{SYNC}/changes", _Results, body, headers=headers, work=_BATCH_TIME_S
-            ).items
+        return self._api.post(
+            f"{SYNC}/changes", _Results, body, headers=headers, work=_BATCH_TIME_S
+        ).items
 
     def fetch(self, hashes: Sequence[str]) -> dict[str, bytes]:
         """Returns the bytes of several small notes by their hashes, without those that are not
         available now."""
-        with _supported():
-            response = self._transport.request(
-                "POST", f"{API}{SYNC}/fetch", body={"hashes": list(hashes)}, work=_BATCH_TIME_S
-            )
+        response = self._transport.request(
+            "POST", f"{API}{SYNC}/fetch", body={"hashes": list(hashes)}, work=_BATCH_TIME_S
+        )
         try:
             found = msgspec.msgpack.decode(response.content, type=dict[str, bytes])
         except msgspec.DecodeError as error:
@@ -87,7 +78,7 @@ class NoteSync:
 
         `on_progress` is called with the number of bytes so far."""
         address, size = f"{API}{SYNC}/files/{hash}", 0
-        with _supported(), self._transport.stream(address, read_timeout=DOWNLOAD_TIMEOUT_S) as body:
+        with self._transport.stream(address, read_timeout=DOWNLOAD_TIMEOUT_S) as body:
             for piece in checked_pieces(body, hash):
                 out.write(piece)
                 size += len(piece)
@@ -104,37 +95,29 @@ class NoteSync:
         for piece in body:
             digest.update(piece)
         address, work = f"{API}{SYNC}/files/{digest.hexdigest()}", storing_time(len(body))
-        with _supported():
-            found = self._transport.request("HEAD", address, allow_missing=True, work=work)
-            if not found.is_success:
-                self._transport.request("PUT", address, content=body, work=work)
+        found = self._transport.request("HEAD", address, allow_missing=True, work=work)
+        if not found.is_success:
+            self._transport.request("PUT", address, content=body, work=work)
         return digest.hexdigest(), len(body)
 
     def upload_many(self, contents: Sequence[bytes]) -> list[str]:
         """Uploads several small files, and returns their hashes. Raises Refused if there is no
         room."""
-        with _supported():
-            self._transport.request(
-                "POST", f"{API}{SYNC}/files", content=msgspec.msgpack.encode(list(contents)),
-                headers={"Content-Type": "application/msgpack"}, work=_BATCH_TIME_S,
-            )  # fmt: skip
+        self._transport.request(
+            "POST", f"{API}{SYNC}/files", content=msgspec.msgpack.encode(list(contents)),
+            headers={"Content-Type": "application/msgpack"}, work=_BATCH_TIME_S,
+        )  # fmt: skip
         return [_hash(data) for data in contents]
 
     def report_copy(self, report: CopyReport) -> None:
         """Stores how many files of a person are only on one worker."""
         body = {"person": report.person, "worker": report.worker, "only_here": report.only_here}
-        address = f"{API}{SYNC}/copies"
-        with _supported():
-            if report.has_private:
-                with suppress(InvalidInput):  # Older servers refuse the field.
-                    self._transport.request("PUT", address, body=body | {"has_private": True})
-                    return
-            self._transport.request("PUT", address, body=body)
+        body["has_private"] = report.has_private
+        self._transport.request("PUT", f"{API}{SYNC}/copies", body=body)
 
     def servers(self) -> list[str]:
         """Returns the URLs of the servers that are alive; none for a node without a cluster."""
-        with _supported():
-            return self._api.get(f"{SYNC}/servers", _Urls).items
+        return self._api.get(f"{SYNC}/servers", _Urls).items
 
 
 def checked_pieces(body: StreamedResponse, hash: str) -> Iterator[bytes]:
@@ -153,16 +136,3 @@ def checked_pieces(body: StreamedResponse, hash: str) -> Iterator[bytes]:
 
 def _hash(data: bytes) -> str:
     return hashlib.sha256(data).hexdigest()
-
-
-@contextmanager
-def _supported() -> Iterator[None]:
-    """Raises VersionMismatch if the server does not have the route."""
-    try:
-        yield
-    except NotFound as error:
-        if not str(error).startswith("there is nothing at"):
-            raise
-        raise VersionMismatch(
-            "working copies need a newer version: install the newest Grampus on every server"
-        ) from error

@@ -22,7 +22,6 @@ from grampus.errors import (
     TooLarge,
     Unauthorized,
     UsageError,
-    VersionMismatch,
 )
 from grampus.http_client.author import author
 from grampus.http_client.connections import Response
@@ -129,19 +128,13 @@ class Notes:
         """Sends a piece of a note. The last piece saves the note, and replaces what is there.
 
         `upload`: any name, which is the same for all pieces.
-        `number`: 1, 2 and so on, and -1 for the last piece.
-        Raises VersionMismatch if the cluster is too old."""
-        try:
-            response = self._transport.request(
-                "PUT", API + _address(path), content=data,
-                query={"replace": "true", "upload": upload, "piece": number},
-                headers={"Content-Type": "application/octet-stream", **self._by()},
-                work=storing_time(FILE_LIMIT if number == -1 else len(data)),
-            )  # fmt: skip
-        except InvalidInput as error:
-            if "there is no query parameter" not in error.problems[0].message:
-                raise
-            raise VersionMismatch("uploads in pieces need a newer version") from error
+        `number`: 1, 2 and so on, and -1 for the last piece."""
+        response = self._transport.request(
+            "PUT", API + _address(path), content=data,
+            query={"replace": "true", "upload": upload, "piece": number},
+            headers={"Content-Type": "application/octet-stream", **self._by()},
+            work=storing_time(FILE_LIMIT if number == -1 else len(data)),
+        )  # fmt: skip
         return None if response.status_code == 202 else _decode(response, SavedNote)
 
     def history(self, path: str) -> builtins.list[NoteVersion]:
@@ -192,9 +185,6 @@ class Notes:
         )
         try:
             return self._submit(workflow(), params)
-        except VersionMismatch:
-            # In a cluster of an earlier release, the cells start in an empty folder.
-            return self._submit(workflow(folder=None), params)
         except Refused:
             if name is not None:
                 raise
@@ -207,7 +197,7 @@ class Notes:
         """Returns the user of this client, as far as notes depend on them."""
         try:
             return self._api.get("/me", NoteUser)
-        except (NotFound, Unauthorized):  # An earlier release, or a replica without users.
+        except Unauthorized:  # A replica without users.
             return NoteUser()
 
     def check_params(

@@ -12,12 +12,11 @@ from urllib.parse import urlencode
 import msgspec
 
 from grampus.domain.run import FINAL_TASK
-from grampus.errors import NotFound, Refused, VersionMismatch
+from grampus.errors import Refused
 from grampus.sdk.answers import LogPiece, LogSearchPage, RenderedInputs, RunEvent, TaskResult
 from grampus.sdk.http.documents import API
 from grampus.sdk.http.naming import AnyRun, run_segment, segment, utc_text
 from grampus.sdk.http.streams import follow_events, follow_logs
-from grampus.sdk.http.versions import UPGRADE
 from grampus.sdk.operations.runs import RunOperations
 
 _AS_BYTES = {"Accept": "application/octet-stream"}
@@ -167,7 +166,7 @@ class OutputOperations(RunOperations):
         `tail`: only this many bytes from the end of each stream. Can't be combined with `offset`.
         `grep`: only lines that contain this text.
         `timestamps`: sets `at` on each piece, and interleaves an attempt's stdout and stderr in the
-            order they were written. Older servers don't support this.
+            order they were written.
         """
         id = self._id(run)
         query = {
@@ -215,10 +214,7 @@ class OutputOperations(RunOperations):
             "until": utc_text(until),
         }
         while True:
-            try:
-                page = self._api.get("/logs:search", LogSearchPage, query)
-            except NotFound as error:
-                raise VersionMismatch(f"this is a search across runs, {UPGRADE}") from error
+            page = self._api.get("/logs:search", LogSearchPage, query)
             yield page
             if page.next is None:
                 return
@@ -228,8 +224,7 @@ class OutputOperations(RunOperations):
         """Yields a run's past events, and then new ones until the run ends.
 
         `after`: resumes after the event with this `revision`.
-        `minimal`: omits the events of tasks that succeed on the first attempt. Older servers send
-            them anyway.
+        `minimal`: omits the events of tasks that succeed on the first attempt.
         """
         id = self._id(run)
         path = f"{API}/runs/{id}/events"

@@ -7,18 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from grampus.errors import NotFound, VersionMismatch
 from grampus.sdk.answers import RerunPlan, Started
 from grampus.sdk.http.naming import AnyRun
-from grampus.sdk.http.versions import UPGRADE, cluster_version, needing
 from grampus.sdk.operations.starts import StartOperations
 from grampus.sdk.tracing.param_values import param_json
 
 if TYPE_CHECKING:
     from grampus.sdk.loading.loaded import Loaded
-
-_APPLY_VERSION = 10
-_NEEDS = f"this rerun needs apply version {_APPLY_VERSION}"
 
 
 class RerunOperations(StartOperations):
@@ -42,8 +37,7 @@ class RerunOperations(StartOperations):
             this one or started after it.
         """
         body = self._rerun_request(run, tasks) | {"unfinished": True, "dependents": dependents}
-        with needing(self._api, _APPLY_VERSION, _NEEDS):
-            return self._submit("/runs", body, key)
+        return self._submit("/runs", body, key)
 
     def plan_rerun(
         self,
@@ -74,12 +68,7 @@ class RerunOperations(StartOperations):
             "dependents": dependents,
             "definitions": [msgspec.Raw(self._uploaded_definition(each)) for each in loaded],
         }
-        try:
-            return self._api.post("/runs:plan", RerunPlan, body=body)
-        except NotFound as error:
-            if cluster_version(self._api) >= _APPLY_VERSION:
-                raise
-            raise VersionMismatch(f"{_NEEDS}, {UPGRADE}") from error
+        return self._api.post("/runs:plan", RerunPlan, body=body)
 
     def _rerun_request(self, run: AnyRun, tasks: str | Sequence[str]) -> dict[str, Any]:
         source = self.run(run)

@@ -10,13 +10,12 @@ import msgspec
 
 from grampus import ids
 from grampus.clock import SystemClock
-from grampus.errors import UsageError, VersionMismatch
+from grampus.errors import InvalidInput, UsageError
 from grampus.http_client.transport import encode_json
 from grampus.sdk.answers import Explanation, Retried, Run, StoryLine, TaskRun
 from grampus.sdk.answers.calls import Call
 from grampus.sdk.answers.tasks import Element
 from grampus.sdk.http.naming import AnyRun, as_list, run_name, run_segment, segment, utc_text
-from grampus.sdk.http.versions import UPGRADE, cluster_version
 from grampus.sdk.http.waiting import wait_for_end
 from grampus.sdk.operations.base import Operations
 
@@ -180,8 +179,6 @@ class RunOperations(Operations):
         Raises Refused if the run is active or was cancelled.
         """
         path = f"/runs/{self._id_to_change(run)}/retry"
-        if dependents and cluster_version(self._api) < 10:
-            raise VersionMismatch(f"rerunning dependents needs apply version 10, {UPGRADE}")
         query = {"from": task, "dependents": "true" if dependents else None}
         return self._api.post(path, Retried, query=query, idempotent=False)
 
@@ -220,7 +217,10 @@ class RunOperations(Operations):
     def _id_to_change(self, run: AnyRun) -> str:
         """Like `_id`, but raises Refused if "last" is another user's run."""
         if run == "last":
-            return self._api.get("/runs/last", _Named, {"own": "true"}).id
+            try:
+                return self._api.get("/runs/last", _Named, {"own": "true"}).id
+            except InvalidInput:  # A server of 0.7 lacks the parameter, and that rule.
+                return self._api.get("/runs/last", _Named).id
         return self._id(run)
 
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from grampus import ids
-from grampus.errors import InvalidInput, NotFound, OutcomeUnknown, UsageError, VersionMismatch
+from grampus.errors import NotFound, OutcomeUnknown, UsageError
 from grampus.http_client.transport import time_to_check
 from grampus.sdk.answers import Run, Started, Submitted
 from grampus.sdk.http.naming import AnyRun, idempotency_key
@@ -175,10 +175,9 @@ class StartOperations(WorkflowOperations, RunOperations):
         fresh: bool = False,
         dependents: bool = False,
     ) -> Started:
-        """Starts a run like `start_like`, and returns only its ID. For `dependents`, see `rerun`.
+        """Starts a run like `start_like`, and returns only its ID.
 
-        Raises VersionMismatch if the server is too old to do this without `task`.
-        """
+        `dependents`: as in `rerun`."""
         source = self.run(run)
         body = {
             "workflow": source.workflow,
@@ -189,20 +188,10 @@ class StartOperations(WorkflowOperations, RunOperations):
             "fresh": fresh or None,
             "like": source.id,
             "from": task,
+            "keep_results": keep_results,
+            "dependents": dependents,
         }
-        if keep_results:  # Earlier servers refuse the field.
-            body["keep_results"] = True
-        if dependents:
-            body["dependents"] = True
-        try:
-            return self._submit("/runs", body, key)
-        except InvalidInput as error:
-            if task is not None or [each.field for each in error.problems] != ["like"]:
-                raise
-            raise VersionMismatch(
-                "this server takes over the params of a run only with a task to begin with:"
-                " install the newest Grampus on every server, and try again"
-            ) from error
+        return self._submit("/runs", body, key)
 
     def submit_trial(
         self,
@@ -222,18 +211,13 @@ class StartOperations(WorkflowOperations, RunOperations):
         Uploads its files first. `like` is an earlier run: see `start_like`. With `resume`, its
         unfinished tasks and `task` continue from their checkpoints.
 
-        The workflows that it calls as functions are tried with it. Raises
-        VersionMismatch while a server of the cluster has a version without trials."""
-        from grampus.sdk.publishing.server import for_cluster
-
+        The workflows that it calls as functions are tried with it."""
         called = []
         if loaded.starts or loaded.declared_in:
             from grampus.sdk.publishing.sub_workflows import find_callees
 
             called = find_callees(loaded)
         callees = [self._uploaded_definition(each) for each in called]
-        if not callees:  # Otherwise, an older cluster would silently run the published ones.
-            (loaded,) = for_cluster(self._transport, [loaded])
         definition = self._uploaded_definition(loaded)
         body: dict[str, Any] = {
             "definition": msgspec.Raw(definition),
@@ -252,25 +236,8 @@ class StartOperations(WorkflowOperations, RunOperations):
 
         body["checkouts"] = find_checkouts([loaded, *called]) or None
         work = time_to_check(b"".join([definition, *callees]))
-        try:
-            with needing_features(self._api, loaded.workflow):
-                return self._send_trial(body, key, work)
-        except NotFound as error:
-            if like is not None:
-                raise
-            raise VersionMismatch(
-                "this server does not support trials: install the newest Grampus on every server,"
-                " and try again"
-            ) from error
-
-    def _send_trial(self, body: dict[str, Any], key: str | None, work: int) -> Started:
-        """An older server doesn't take `checkouts`, so it runs the trial without its commit."""
-        try:
+        with needing_features(self._api, loaded.workflow):
             return self._submit("/runs:trial", body, key, work)
-        except InvalidInput as error:
-            if all(each.field != "checkouts" for each in error.problems):
-                raise
-        return self._submit("/runs:trial", body | {"checkouts": None}, key, work)
 
     def _uploaded_definition(self, loaded: Loaded) -> bytes:
         """Uploads the files of a workflow, and returns its definition as JSON."""

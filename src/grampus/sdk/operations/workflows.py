@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from grampus.errors import InvalidInput
 from grampus.sdk.answers import Applied, WorkflowInfo, WorkflowVersion
 from grampus.sdk.http.naming import as_list, segment, utc_text
 from grampus.sdk.operations.base import Operations
@@ -43,10 +41,7 @@ class WorkflowOperations(Operations):
 
     def apply_all(self, loaded: Sequence[Loaded]) -> list[Applied]:
         """Applies workflows and services that `grampus.sdk.loading.load` has returned: all of them,
-        or none. Uploads their files first.
-
-        A cluster that is too old for this gets them one by one, after the checks that a client can
-        make. If it then refuses one, the error says which were published."""
+        or none. Uploads their files first."""
         from grampus.sdk.publishing.publish import publish
 
         return publish(self._transport, loaded)
@@ -73,13 +68,8 @@ class WorkflowOperations(Operations):
         `tags`, `owners`: only the workflows that have all of them.
         `brief`: lets the server leave the tasks out of each definition, which is much faster."""
         query = {"tag": as_list(tags) or None, "owner": as_list(owners) or None}
-        if brief:
-            # An earlier server refuses `view`. Any other mistake is reported again below.
-            with suppress(InvalidInput):
-                return iter(
-                    [*self._api.pages("/workflows", WorkflowInfo, {**query, "view": "brief"})]
-                )
-        return self._api.pages("/workflows", WorkflowInfo, query)
+        view = {"view": "brief" if brief else None}
+        return self._api.pages("/workflows", WorkflowInfo, {**query, **view})
 
     def workflow(
         self, name: str, version: int | None = None, *, passwords: bool = False

@@ -8,7 +8,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from grampus.errors import MAX_PROBLEMS, NotFound, Problem
+from grampus.errors import MAX_PROBLEMS, Problem
 from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.loading.missing_code import (
     Modules,
@@ -33,7 +33,7 @@ class CodeReport(Struct, frozen=True):
 def check_code(server: Server, loaded: Sequence[Loaded]) -> CodeReport:
     """Returns what is missing, and what may be."""
     report = CodeReport([], {})
-    known: dict[str | None, Modules | None] = {None: Modules(())}
+    known: dict[str | None, Modules] = {None: Modules(())}
     for each in loaded:
         name = each.workflow.bundle
         if name is not None and each.bundle is None and not server.has_bundle(name):
@@ -45,8 +45,7 @@ def check_code(server: Server, loaded: Sequence[Loaded]) -> CodeReport:
         elif calls_of(each) and len(report.errors) < MAX_PROBLEMS:
             if name not in known:
                 known[name] = Modules(files_of(each.bundle)) if each.bundle else _list(server, name)
-            if (bundled := known[name]) is not None:
-                _check_modules(server, each, bundled, report)
+            _check_modules(server, each, known[name], report)
     return report
 
 
@@ -70,9 +69,6 @@ def _published(server: Server, name: str) -> Published | None:
     return Published(info.version, called, _list(server, info.definition.get("bundle")))
 
 
-def _list(server: Server, bundle: str | None) -> Modules | None:
-    """Returns the modules of a stored bundle; None if the server is too old to list them."""
-    try:
-        return Modules(() if bundle is None else server.bundle_files(bundle))
-    except NotFound:
-        return None
+def _list(server: Server, bundle: str | None) -> Modules:
+    """Returns the modules of a stored bundle."""
+    return Modules(() if bundle is None else server.bundle_files(bundle))

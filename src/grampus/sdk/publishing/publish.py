@@ -7,14 +7,21 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from grampus.errors import Forbidden, GrampusError, InvalidInput, OutcomeUnknown, Problem, TooLarge
+from grampus.errors import (
+    Forbidden,
+    GrampusError,
+    InvalidInput,
+    OutcomeUnknown,
+    Problem,
+    TooLarge,
+    VersionMismatch,
+)
 from grampus.http_client.problems import RefusedParts
 from grampus.http_client.transport import Transport
 from grampus.sdk.answers import Applied
 from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.publishing.code_checks import check_code
 from grampus.sdk.publishing.notebook_params import with_written_params
-from grampus.sdk.publishing.one_by_one import publish_one_by_one
 from grampus.sdk.publishing.refusals import (
     NOTHING,
     locate_error,
@@ -22,13 +29,13 @@ from grampus.sdk.publishing.refusals import (
     refusal,
     with_outcome,
 )
-from grampus.sdk.publishing.server import Server, for_cluster
+from grampus.sdk.publishing.server import Server
 
 
 def publish(transport: Transport, loaded: Sequence[Loaded]) -> list[Applied]:
     """See `Client.apply_all`."""
     server = Server(transport)
-    loaded = [with_written_params(transport, each) for each in for_cluster(transport, loaded)]
+    loaded = [with_written_params(transport, each) for each in loaded]
     code = check_code(server, loaded)
     if len(loaded) > 1:
         answers = _publish_several(server, loaded, code.errors)
@@ -58,7 +65,7 @@ def _publish_several(
     sent = [each for each in loaded if each.places.get("bundle") not in lacking]
     server.store_bundles(sent)
     try:
-        answers = server.apply_all(sent, dry_run=bool(known)) if sent else None
+        answers = server.apply_all(sent, dry_run=bool(known)) if sent else []
     except (InvalidInput, RefusedParts) as error:
         with suppress(Forbidden):  # A token may be limited to publishing.
             server.check_versions(sent)
@@ -66,6 +73,10 @@ def _publish_several(
         is_invalid = known or isinstance(error, InvalidInput)
         failure = InvalidInput(problems) if is_invalid else refusal(problems)
         raise with_outcome(failure, NOTHING) from None
+    except VersionMismatch as error:
+        with suppress(Forbidden):
+            server.check_versions(sent)
+        raise with_outcome(error, NOTHING) from None
     except TooLarge as error:
         raise with_outcome(error, f"{NOTHING}: apply fewer files at once") from None
     except OutcomeUnknown as error:
@@ -73,4 +84,4 @@ def _publish_several(
         raise with_outcome(error, text) from None
     if known:
         raise with_outcome(InvalidInput(known), NOTHING)
-    return publish_one_by_one(server, loaded) if answers is None else answers
+    return answers

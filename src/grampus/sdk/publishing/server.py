@@ -9,10 +9,9 @@ from typing import Any
 
 import msgspec
 from msgspec import Struct
-from msgspec.structs import replace
 
 from grampus import ids
-from grampus.domain.flow.downgrade import UPGRADED_VERSION, downgraded
+from grampus.domain.definition.version import OLDEST_DEFINITIONS
 from grampus.domain.required_version import describe_new_features, required_apply_version
 from grampus.domain.workflow import Workflow
 from grampus.errors import NotFound, Problem, VersionMismatch
@@ -23,9 +22,6 @@ from grampus.sdk.http.naming import segment
 from grampus.sdk.http.versions import UPGRADE, cluster_version, needing
 from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.publishing.refusals import NOTHING, refusal, with_outcome
-
-#: The apply version that knows `Workflow.is_job`.
-_JOB_VERSION = 11
 
 
 class _AllApplied(Struct):
@@ -39,18 +35,6 @@ class _Bundle(Struct):
 def needing_features(api: Documents, workflow: Workflow) -> AbstractContextManager[None]:
     """Like `needing`, for a request that contains a definition."""
     return needing(api, required_apply_version(workflow), partial(describe_new_features, workflow))
-
-
-def for_cluster(transport: Transport, loaded: Sequence[Loaded]) -> list[Loaded]:
-    """Returns the workflows in a form that the cluster's servers can read."""
-    if any(each.workflow.is_job for each in loaded):
-        # Before datasets, nothing sets a job apart from a trial.
-        if cluster_version(Documents(transport)) < _JOB_VERSION:
-            loaded = [replace(x, workflow=replace(x.workflow, is_job=False)) for x in loaded]
-    older = [replace(each, workflow=downgraded(each.workflow)) for each in loaded]
-    if older != list(loaded) and cluster_version(Documents(transport)) < UPGRADED_VERSION:
-        return older
-    return list(loaded)
 
 
 class Server:
@@ -85,7 +69,7 @@ class Server:
         """Raises VersionMismatch if the cluster is too old for any of these workflows. Its own
         error about an unknown field would read like a typo."""
         needs = [required_apply_version(each.workflow) for each in loaded]
-        if max(needs, default=1) == 1:
+        if max(needs, default=0) <= OLDEST_DEFINITIONS:
             return
         known = cluster_version(self.api)
         if problems := [
@@ -95,20 +79,17 @@ class Server:
         ]:
             raise with_outcome(refusal(problems, VersionMismatch), NOTHING) from None
 
-    def apply_all(self, loaded: Sequence[Loaded], *, dry_run: bool) -> list[Applied] | None:
-        """Publishes all definitions or none. Returns None if the cluster is too old for that."""
+    def apply_all(self, loaded: Sequence[Loaded], *, dry_run: bool) -> list[Applied]:
+        """Publishes all definitions or none."""
         items = [
             {"definition": msgspec.Raw(each.workflow.content()), "replicas": each.replicas}
             for each in loaded
         ]
         body = encode_json({"items": items, "dry_run": dry_run})
-        try:
-            return self.api.post(
-                "/workflows:batch", _AllApplied, body=msgspec.Raw(body),
-                work=time_to_check(body),
-            ).items  # fmt: skip
-        except (NotFound, VersionMismatch):
-            return None
+        return self.api.post(
+            "/workflows:batch", _AllApplied, body=msgspec.Raw(body),
+            work=time_to_check(body),
+        ).items  # fmt: skip
 
     def apply_one(self, loaded: Loaded) -> Applied:
         path = "/workflows"
@@ -116,11 +97,6 @@ class Server:
         body: dict[str, Any] = {"definition": msgspec.Raw(definition)}
         if loaded.workflow.service is not None:
             path, body["replicas"] = "/services", loaded.replicas
-        try:
-            with needing_features(self.api, loaded.workflow):
-                work = time_to_check(definition)
-                return self.api.post(path, Applied, body=body, work=work)
-        except NotFound as error:
-            raise VersionMismatch(
-                "this server does not support services: install the newest Grampus on every server"
-            ) from error
+        with needing_features(self.api, loaded.workflow):
+            work = time_to_check(definition)
+            return self.api.post(path, Applied, body=body, work=work)

@@ -6,8 +6,7 @@ from functools import partial
 
 from grampus.consensus.peers.connections import Peers
 from grampus.consensus.raft.replica import RaftReplica
-from grampus.errors import NoQuorum, Refused, ServerUnreachable
-from grampus.ledger.apply_versions import HEALTH_VERSION
+from grampus.errors import NoQuorum, ServerUnreachable
 from grampus.protocol import GetDiagnostics, Message
 from grampus.server.diagnostics.questions import NODE_TIMEOUT_S, Node
 
@@ -38,6 +37,4 @@ class OtherServers:
         if not self._peers.is_connected(id):
             why = self._peers.last_error(id)
             raise ServerUnreachable(f"{who} is not connected" + (f": {why}" if why else ""))
-        if self._peers.apply_version_of(id) < HEALTH_VERSION:
-            raise Refused(f"{who} runs an older Grampus")
         return await self._peers.request(id, question, NODE_TIMEOUT_S, bulk=True)

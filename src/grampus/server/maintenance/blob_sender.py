@@ -15,8 +15,6 @@ from grampus.storage.blob_threads import on_blob_thread
 
 #: Size of one part or batch in bytes, and how long a server may take to store it, in seconds.
 PIECE_BYTES, PIECE_TIMEOUT_S = 2 * 1024 * 1024, 30.0
-#: Servers that support this apply version understand batches.
-BATCH_VERSION = 8
 
 
 class BlobSender:
@@ -35,10 +33,6 @@ class BlobSender:
 
     async def send_missing(self, sizes: Mapping[str, int]) -> None:
         """Sends those of these blobs of the local store that the server lacks."""
-        if not self._takes_batches():
-            for hash in sizes:
-                await self.send(hash)
-            return
         found = zip(
             sizes, await self._request_sizes(HasBlobs(list(sizes)), len(sizes)), strict=True
         )
@@ -51,7 +45,7 @@ class BlobSender:
     async def send_contents(self, contents: Mapping[str, bytes]) -> None:
         """Sends blobs, by hash, that need not be in the local store yet."""
         for batch in _batches({hash: len(data) for hash, data in contents.items()}):
-            if self._takes_batches() and len(contents[batch[0]]) <= PIECE_BYTES:
+            if len(contents[batch[0]]) <= PIECE_BYTES:
                 await self._request_sizes(PutBlobs([contents[hash] for hash in batch]), len(batch))
                 continue
             for hash in batch:
@@ -59,9 +53,6 @@ class BlobSender:
                 for offset in range(0, len(data) or 1, PIECE_BYTES):
                     end = offset + PIECE_BYTES
                     await self._request(PutBlob(hash, offset, data[offset:end], end >= len(data)))
-
-    def _takes_batches(self) -> bool:
-        return self._peers.apply_version_of(self._to) >= BATCH_VERSION
 
     def _read(self, hashes: list[str]) -> dict[str, bytes]:
         return {hash: self._blobs.read_whole(hash, PIECE_BYTES) for hash in hashes}

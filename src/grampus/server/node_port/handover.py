@@ -32,8 +32,6 @@ from grampus.rpc.address import address
 
 log = logging.getLogger("grampus.cluster")
 
-#: Programs that know this apply version understand `WorkersCutOff`.
-REPORT_VERSION = 8
 #: Shortest time between two reports, and the time that the leader has to answer, in seconds.
 REPORT_INTERVAL_S, REPORT_TIMEOUT_S = 0.2, 2.0
 
@@ -97,7 +95,7 @@ class Handover:
     async def _report(self, workers: list[str]) -> None:
         replica = self._replica
         leader, term = replica.members.find(replica.leader_id), replica.term
-        if not workers or not leader or self._peers.apply_version_of(leader.id) < REPORT_VERSION:
+        if not workers or not leader or not self._peers.is_connected(leader.id):
             return
         offers = self._cool_down.offers(self._clock.ticks(), replica.is_starved)
         report = WorkersCutOff(replica.id, workers, offers)

@@ -7,7 +7,6 @@ import asyncio
 from grampus.consensus.peers.connections import Peers
 from grampus.consensus.raft.replica import RaftReplica
 from grampus.errors import GrampusError
-from grampus.ledger.apply_versions import DISCOVERY_VERSION
 from grampus.protocol.listeners import GetListeners, Listeners
 
 TIMEOUT_S = 1.0
@@ -17,7 +16,7 @@ async def ask_peers(replica: RaftReplica, peers: Peers, topic: str) -> dict[str,
     """Implements `api.topic_listeners.AskOthers`."""
 
     async def ask(id: int) -> Listeners | None:
-        if peers.apply_version_of(id) < DISCOVERY_VERSION:
+        if not peers.is_connected(id):
             return None
         try:
             answer = await peers.request(id, GetListeners(topic), TIMEOUT_S)

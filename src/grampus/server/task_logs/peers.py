@@ -6,12 +6,7 @@ from collections.abc import Sequence
 
 from grampus.consensus.peers.connections import Peers
 from grampus.consensus.raft.replica import RaftReplica
-from grampus.domain.resources.booking import BOOKING_VERSION
-from grampus.protocol import LogChunk, Message, ReadLogCopy
-from grampus.server.task_logs.reader import UNKNOWN
-
-#: Servers that support this apply version keep copies. Earlier releases do not know the messages.
-MIN_APPLY_VERSION = 4
+from grampus.protocol import Message
 
 
 class ServerLogPeers:
@@ -25,8 +20,7 @@ class ServerLogPeers:
         return [
             member.id
             for member in self._replica.members.servers
-            if member.id != self._replica.id
-            and self._peers.apply_version_of(member.id) >= MIN_APPLY_VERSION
+            if member.id != self._replica.id and self._peers.is_connected(member.id)
         ]
 
     def disconnected(self) -> Sequence[int]:
@@ -46,7 +40,4 @@ class ServerLogPeers:
         return str(id) if member is None else member.name
 
     async def request(self, to: int, message: Message, within: float) -> Message:
-        is_for_metrics = isinstance(message, ReadLogCopy) and message.stream == "metrics"
-        if is_for_metrics and self._peers.apply_version_of(to) < BOOKING_VERSION:
-            return LogChunk(UNKNOWN, b"", False)  # That server could not decode the request.
         return await self._peers.request(to, message, within, bulk=True)

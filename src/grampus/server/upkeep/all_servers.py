@@ -25,7 +25,7 @@ class AllServers:
         self._replica, self._peers, self._audit = replica, peers, audit
 
     def reports(self) -> dict[str, UpkeepReport | None]:
-        """Returns the last report of each server; None if it is silent or of an earlier release."""
+        """Returns the last report of each server; None if it is silent."""
         return {name: self._peers.vitals.upkeep_of(id) for id, name in self._names().items()}
 
     async def ask(self, start: str) -> dict[str, UpkeepReport | None]:

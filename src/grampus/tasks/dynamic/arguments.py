@@ -116,14 +116,13 @@ class LimitedFile(io.BytesIO):
 
 
 def encode_arguments(
-    args: Sequence[Any], kwargs: Mapping[str, Any], folders: OwnFolders, is_legacy: bool = False
+    args: Sequence[Any], kwargs: Mapping[str, Any], folders: OwnFolders
 ) -> Arguments:
-    """Raises ValueError, with the rest of a sentence that begins with "an argument". `is_legacy`
-    is that of `ResultPickler`."""
+    """Raises ValueError, with the rest of a sentence that begins with "an argument"."""
     value, futures = [list(map(without_view, args)), dict(kwargs)], dict[Any, int]()
     token = _referenced.set(futures)
     try:
-        encoding, data = encode_plain(value) or ("pickle", _pickle(value, folders, is_legacy))
+        encoding, data = encode_plain(value) or ("pickle", _pickle(value, folders))
     except TooLarge:
         raise ValueError(
             f"makes the call larger than {MAX_ARGUMENTS >> 30} GiB. Create it in a task, and pass"
@@ -147,9 +146,8 @@ def encode_arguments(
     return Arguments(encoding, data, tuple(futures))
 
 
-def _pickle(value: object, folders: OwnFolders, is_legacy: bool) -> bytes:
+def _pickle(value: object, folders: OwnFolders) -> bytes:
     pickler = _Pickler(inner := LimitedFile(MAX_ARGUMENTS), folders)
-    pickler.is_legacy = is_legacy
     pickler.dump(value)
     return with_buffers(inner, pickler, pickler.files)
 

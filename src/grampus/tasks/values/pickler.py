@@ -67,9 +67,6 @@ def refuse_scan(value: Any, files: CarriedFiles) -> None:
 class ResultPickler(ValuePickler):
     """Also implements `tasks.values.outline.Parts`, if `outlined` is set."""
 
-    #: Keeps the bytes of earlier releases, with which recorded calls are compared.
-    is_legacy = False
-
     def __init__(
         self, file: Any, files: CarriedFiles | None, outlined: bool, is_stored: bool = False
     ) -> None:
@@ -132,7 +129,7 @@ class ResultPickler(ValuePickler):
         if self._is_stored and self._libraries[kind] == "numpy" and _is_time_column(value):
             # NumPy gives pickle no buffer for times, but it does for the same memory as integers.
             return kind.view, (value.view("int64"), value.dtype)
-        if (reduce := reducer_of(kind)) and not self.is_legacy:
+        if reduce := reducer_of(kind):
             return reduce(value)
         if kind is not FunctionType and not issubclass(kind, type):
             self._ordinary.add(kind)

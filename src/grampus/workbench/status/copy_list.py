@@ -14,5 +14,5 @@ class CopyList(JsonHandler):
         try:
             self.answer(await CLIENT.call(lambda client: client.interpreters.copies()))
         except HTTPError:
-            # The page keeps what it knows. Older servers have no such list.
+            # The page keeps what it knows.
             self.answer(None)

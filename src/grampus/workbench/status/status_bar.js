@@ -6,7 +6,6 @@
   const COPIES_EVERY_MS = 15000;
   // Most downloads are over sooner, and would only make the text flicker.
   const DOWNLOAD_AFTER_MS = 500;
-  const OLD_WORKER = 'This worker has an older version of Grampus, so cells run in an empty folder. Upgrade the worker.';
   const RECONNECT_EVERY_MS = 2000;
   const NO_SERVER = {
     rank: 1, title: 'No connection: notebooks cannot be saved',
@@ -221,9 +220,6 @@
         });
         await new Promise((resolve) => (socket.onclose = source.giveUp = resolve));
         socket.close();
-      } else if (model && !model.interpreter) {
-        source.status = { files: { off: OLD_WORKER }, notices: [], unpushed: {} };
-        await new Promise((resolve) => setTimeout(resolve, COPIES_EVERY_MS));
       } else if (failures > 5) source.socket = null;
       await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS * Math.min(1 + failures, 6)));
     }

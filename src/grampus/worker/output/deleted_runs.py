@@ -1,8 +1,7 @@
 """Removes the output of runs that were deleted while this worker was away.
 
 A server sends `Forget` only to workers that are connected. So after each registration the worker
-asks which of the runs in its folder do not exist any more. Servers of earlier releases are not
-asked.
+asks which of the runs in its folder do not exist any more.
 """
 
 from __future__ import annotations
@@ -29,13 +28,10 @@ class DeletedRuns:
         self,
         logs: AttemptLogs,
         request: Callable[[Message, float], Awaitable[Message]],
-        can_ask: Callable[[], bool],
     ) -> None:
-        """`request` sends a request to the server and waits this many seconds for the answer.
-        `can_ask` returns whether the server of the last registration answers `FindDeleted`."""
+        """`request` sends a request to the server and waits this many seconds for the answer."""
         self._logs = logs
         self._request = request
-        self._can_ask = can_ask
         self._has_registered = asyncio.Event()
 
     def on_registered(self) -> None:
@@ -65,8 +61,6 @@ class DeletedRuns:
         await asyncio.sleep(PAUSE_S)
         runs = await asyncio.to_thread(self._logs.runs)
         for start in range(0, len(runs), MAX_RUNS_TO_CHECK):
-            if not self._can_ask():
-                return
             some = runs[start : start + MAX_RUNS_TO_CHECK]
             answer = await self._request(FindDeleted(some), RESPONSE_TIMEOUT_S)
             if not isinstance(answer, Forget):

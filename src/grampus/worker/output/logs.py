@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import shutil
 from collections import OrderedDict
 from collections.abc import Callable, Coroutine, Iterable
 from contextlib import suppress
@@ -73,13 +72,10 @@ class AttemptLogs:
         attempts: Path,
         cap: int = DEFAULT_CAP,
         *,
-        scratch: Path | None = None,
         also: RunFiles | None = None,
     ) -> None:
-        """Files longer than `cap` bytes were cut. `scratch` is the folder in which version 0.1.0
-        created a working directory for each run."""
+        """Files longer than `cap` bytes were cut."""
         self._attempts = attempts
-        self._scratch = scratch
         self._also = also
         self._cap = cap
         self._metrics = MetricFiles(attempts, cap)
@@ -226,16 +222,9 @@ class AttemptLogs:
 
     def runs(self) -> list[str]:
         """Returns the runs of which there are files. Raises OSError."""
-        folders = (self._attempts, self._scratch)
-        return sorted(
-            {
-                name
-                for folder in folders
-                if folder is not None and folder.exists()
-                for name in os.listdir(folder)
-                if is_run_id(name)
-            }.union(() if self._also is None else self._also.runs())
-        )
+        names = os.listdir(self._attempts) if self._attempts.exists() else []
+        others = () if self._also is None else self._also.runs()
+        return sorted({*filter(is_run_id, names), *others})
 
     def remove_runs(self, runs: Iterable[str]) -> None:
         """Removes the files of all attempts of these runs."""
@@ -244,8 +233,6 @@ class AttemptLogs:
                 self._also.remove_runs([run])
             if is_run_id(run):
                 remove(str(self._attempts / run))  # Held folders can be read-only.
-                if self._scratch is not None:
-                    shutil.rmtree(self._scratch / run, ignore_errors=True)
 
     def _live(self, name: str, offset: int, limit: int) -> LogChunk:
         path = self._attempts / name

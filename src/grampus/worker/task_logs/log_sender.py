@@ -107,14 +107,11 @@ class LogSender:
         request: Callable[[Message, float], Awaitable[Message]],
         clock: Clock,
         unsent: UnsentLogs,
-        keeps_metrics: Callable[[], bool] = bool,
     ) -> None:
         """`running` returns the attempts that run now, `session` the session of this worker, and
         `is_wanted` whether the servers keep copies; None if that is not known yet. `request` sends
         a request to the leader and waits this many seconds for the answer. `unsent` has what an
-        earlier process of this worker did not send. `keeps_metrics` returns False if the servers
-        don't know that stream."""
-        self._keeps_metrics = keeps_metrics
+        earlier process of this worker did not send."""
         self._logs = logs
         self._times = times
         self._running = running
@@ -265,13 +262,9 @@ class LogSender:
                     self._ended.setdefault((each.n, each.name), stream)
         if self._is_wanted() is False:
             self._ended.clear()
-        names = _STREAMS
-        if not self._keeps_metrics():
-            names = ("stdout", "stderr")
-            self._ended = {key: each for key, each in self._ended.items() if each.name in names}
         known, self._streams = self._streams, {}
         for n, stem, slot in self._running():
-            for name in names:
+            for name in _STREAMS:
                 stream = known.get((n, name)) or _Stream(n, stem, name, slot)
                 stream.slot = slot
                 self._streams[n, name] = stream

@@ -41,9 +41,7 @@ from grampus.api.schemas.workflows.workflows import (
     WorkflowRequest,
 )
 from grampus.domain.access.roles import Role
-from grampus.domain.flow.downgrade import without_new_marks
 from grampus.domain.required_version import describe_new_features, required_apply_version
-from grampus.domain.strict_rules import without_marks
 from grampus.errors import NotFound, Refused
 from grampus.ledger.deployments.queries import read_origin
 from grampus.ledger.runs.commands import (
@@ -55,8 +53,6 @@ from grampus.ledger.runs.queries.queries import RunQueries
 
 router = new_router("/api/v1", wait_until_current, tags=["workflows"])
 
-#: By User-Agent. They read the definition for `run start -p`, and refuse fields they don't know.
-_FOR_EARLIER_CLIENTS = {None: without_marks, "grampus": without_new_marks}
 
 Name = Annotated[str, Path(description="Name of the workflow.", max_length=64, examples=["hello"])]
 Version = Annotated[
@@ -158,8 +154,6 @@ async def get_workflow(
     view = await backend.reads.query(RunQueries.workflow, name, version, rights.visible)
     if view is None:
         raise no_workflow(name, version)
-    if make_readable := _FOR_EARLIER_CLIENTS.get(request.headers.get("user-agent")):
-        view = msgspec.structs.replace(view, definition=make_readable(view.definition))
     origin = await backend.reads.query(read_origin, name, view.version)
     return workflow_answer(view, passwords, origin)
 

@@ -12,7 +12,6 @@ from grampus.cli.run.debug.download import CODE
 from grampus.domain.definition.pins import Pin, Pins, canonical_pins
 from grampus.domain.definition.requirements import local_path
 from grampus.domain.workflow import Shell, Task
-from grampus.errors import NotFound, VersionMismatch
 from grampus.sdk.client import Client
 from grampus.sdk.local_run.debugging import ask_for_secrets
 from grampus.system.project_root import format_2_root
@@ -22,10 +21,7 @@ def read_pins(client: Client, run: str, task: Task) -> Pins | None:
     """Returns the versions that a task had in a run, if they suit this machine."""
     from grampus.worker.staging.environments.pinning import this_platform
 
-    try:
-        lists = client.packages.of_run(run).lists
-    except (NotFound, VersionMismatch):
-        return None  # The servers are too old for pins.
+    lists = client.packages.of_run(run).lists
     found = {r.platform: r for each in lists if task.name in each.tasks for r in each.resolutions}
     if this_platform() in found:
         return canonical_pins(

@@ -15,9 +15,6 @@ from grampus.cli.output import note
 from grampus.cli.task_names import task_name
 from grampus.errors import Forbidden, NotFound, Refused, UsageError
 
-#: The exit code of a worker that takes `grampus-sshd` for the name of a program.
-_NO_SUCH_PROGRAM = 127
-
 Task = Annotated[
     str | None,
     typer.Option(
@@ -71,8 +68,6 @@ def exec_(
     id, task = _choose_task_or_kernel(connect, run, task, ssh is not None)
     with closing(connect.transport()) as transport:
         code = RemoteCommand(transport, id, tty).run(task, command or [], login)
-    if ssh and code == _NO_SUCH_PROGRAM:
-        note("the task's worker is too old for SSH: install the newest Grampus there")
     raise typer.Exit(code)
 
 

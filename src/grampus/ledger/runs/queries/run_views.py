@@ -10,8 +10,8 @@ from typing import Any
 import msgspec
 
 from grampus.domain.flow.calls import DRIVER
-from grampus.domain.flow.downgrade import stores_arguments
 from grampus.domain.run import FINAL_RUN, RunState
+from grampus.domain.workflow import stores_arguments
 from grampus.ids import BACKFILL_PREFIX
 from grampus.ledger.apply_versions import (
     DEADLINE_VERSION,

@@ -24,15 +24,12 @@ class WorkerEnvironments:
         self._failed_at: dict[str, int] = {}
         #: Wall time in ms of the first report of each failure that the worker still reports.
         self._failed_since: dict[str, int] = {}
-        #: True for a worker of an earlier release, which makes no environments. Attempts that need
-        #: one fail there with the reason.
-        self._is_old = False
         #: False for a worker that can't isolate, and so has one set for all teams.
         self.is_by_team = False
 
-    def report(self, states: Mapping[str, EnvironmentState] | None, now: int) -> None:
-        """Replaces the state. `states` is None in a report of a worker of an earlier release."""
-        self._is_old, self._states = states is None, dict(states or {})
+    def report(self, states: Mapping[str, EnvironmentState], now: int) -> None:
+        """Replaces the state."""
+        self._states = dict(states)
         making = [key for key, state in self._states.items() if state == "making"]
         self._since = {key: self._since.get(key, now) for key in making}
         failed = [key for key, state in self._states.items() if state == "failed"]
@@ -56,7 +53,7 @@ class WorkerEnvironments:
 
     def has(self, key: str) -> bool:
         """Returns True if tasks with this environment can start."""
-        return self._is_old or (self._states or {}).get(self._name(key)) == "ready"
+        return (self._states or {}).get(self._name(key)) == "ready"
 
     def lacks_model(self, key: str) -> bool:
         """Returns True if a task with this `ReadyTask.model` would have to fetch it."""
@@ -77,4 +74,4 @@ class WorkerEnvironments:
 
     def may_make(self, key: str) -> bool:
         """Returns True if the worker does not have the environment and is not making it."""
-        return self._states is not None and not self._is_old and self._name(key) not in self._states
+        return self._states is not None and self._name(key) not in self._states

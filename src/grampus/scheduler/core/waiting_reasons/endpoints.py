@@ -32,10 +32,7 @@ def waits_for_room(
     able = [worker for worker in available if worker.bookings.limit]
     if not able:
         names = sorted(worker.name for worker in available)
-        text = (
-            f"no worker of group {task.group} runs endpoints, which their release does not know:"
-            f" {listed(names, MAX_NAMES)}"
-        )
+        text = f"no worker of group {task.group} runs endpoints: {listed(names, MAX_NAMES)}"
         return Reason(code="no-worker", text=text, names=tuple(names[:MAX_NAMES]))
     if not any(_is_large_enough(worker, needs) for worker in able):
         return _too_big(group, able, task, needs)

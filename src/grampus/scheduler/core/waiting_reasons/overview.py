@@ -8,7 +8,6 @@ from itertools import groupby, islice
 from grampus.domain.flow.elements import task_index
 from grampus.domain.resources.room import GpuRoom, Holder, Queued, Room, Wish, WorkerRoom
 from grampus.domain.training.booking import Gpu
-from grampus.ledger.apply_versions import HOME_VERSION
 from grampus.scheduler.core.inputs import BookedLine, PartialLine, ReadyTask
 from grampus.scheduler.core.placement.placement import WorkerCapacity
 from grampus.scheduler.core.scheduler import Scheduler
@@ -85,7 +84,7 @@ def _worker(
         offer.task_memory or bookings.memory, bookings.used.memory,
         offer.task_processors or bookings.processors, bookings.used.cpu,
         tuple(gpus), bookings.unoffered, tuple(Holder(h.task.run, h.task.name) for h in holds),
-        offer.folder if worker.definitions >= HOME_VERSION else None,
+        offer.folder,
     )  # fmt: skip
 
 
