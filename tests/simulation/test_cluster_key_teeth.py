@@ -198,7 +198,7 @@ def begins_with_the_first_version_at_each_start(patch: Patch) -> None:
 
     def forgetful(self: Ledger, *args: Any, **named: Any) -> None:
         opened(self, *args, **named)
-        self._handlers = versions.handlers(versions.FIRST)
+        self._handlers = versions.handlers(versions.OLDEST_APPLIED)
 
     patch.setattr(Ledger, "__init__", forgetful)
 

@@ -15,12 +15,10 @@ from grampus.domain.lineage import MAX_INPUT_TEXT, SourceInput
 from grampus.errors import GrampusError
 from grampus.experiments.messages import VersionMetrics
 from grampus.ledger.access.acting import ACTING
-from grampus.ledger.apply_versions import LINEAGE_VERSION
 from grampus.ledger.lineage.commands import MeasureVersion, RecordRead
 from grampus.ledger.lineage.inputs import record_input
 from grampus.ledger.lineage.queries import is_new_read
 from grampus.ledger.lineage.tracing import trace_next
-from grampus.ledger.runs.queries.queries import RunQueries
 
 log = logging.getLogger("grampus.api")
 
@@ -81,10 +79,7 @@ async def note_stored_file(backend: Backend, caller: Caller, path: str) -> None:
 async def measure_versions(backend: Backend, measured: list[VersionMetrics], by: str) -> None:
     if not measured:
         return
-    if await backend.reads.query(RunQueries.has_version, LINEAGE_VERSION):
-        with _as_server():
-            for each in measured:
-                at = backend.clock.now()
-                await backend.propose(
-                    MeasureVersion(at, each.model, each.version, each.metrics, by)
-                )
+    with _as_server():
+        for each in measured:
+            at = backend.clock.now()
+            await backend.propose(MeasureVersion(at, each.model, each.version, each.metrics, by))

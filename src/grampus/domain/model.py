@@ -23,8 +23,8 @@ MAX_FILES, MAX_MODEL_BYTES = 5_000, 64 << 30
 #: Path of the empty file that marks a version as strict. The mark is a file because released
 #: clients and workers refuse a manifest with a field that they do not know.
 STRICT_MARK = "grampus/strict"
-#: The apply version from which servers mark versions, and the header by which clients ask for it.
-STRICT_VERSION, STRICT_HEADER = 8, "Grampus-Strict"
+#: The header by which clients ask for that mark.
+STRICT_HEADER = "Grampus-Strict"
 #: Path of the file with the address that a version was downloaded from, with its commit.
 SOURCE_PATH = "grampus/source"
 #: Path of the JSON list of the inputs of a callable that are files.

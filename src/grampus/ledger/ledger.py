@@ -111,6 +111,11 @@ class Ledger:
         self._version: int = meta["apply_version"]
         self._members: bytes = meta.get("members", b"")
         self._history: str = meta.get("history") or ""
+        if self._version < versions.OLDEST_APPLIED:
+            raise FolderError(
+                f"the ledger in {path} has apply version {self._version}, and has to be migrated"
+                f" to {versions.OLDEST_APPLIED} before it is opened"
+            )
         self._handlers = versions.handlers(min(self._version, self._newest))
         if self._version > self._newest:
             raise FolderError(
@@ -137,16 +142,16 @@ class Ledger:
                 raise damaged(self._path, "its WAL has lost its end")
 
     def _create(self) -> None:
-        """Creates the tables and counters of an empty ledger, at the first apply version."""
+        """Creates the tables and counters of an empty ledger, at the oldest apply version."""
         with self._db.transaction():
-            migrate_schema(self._db, versions.FIRST)
+            migrate_schema(self._db, versions.OLDEST_APPLIED)
             self._db.executemany(
                 "INSERT INTO meta (key, value) VALUES (?, ?)",
                 [
                     ("applied_index", 0),
                     ("applied_term", 0),
                     ("revision", 0),
-                    ("apply_version", versions.FIRST),
+                    ("apply_version", versions.OLDEST_APPLIED),
                     ("epoch", 0),
                     ("run_seq", 0),
                 ],

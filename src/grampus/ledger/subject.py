@@ -22,8 +22,8 @@ Handlers = Mapping[type[Any], Handler]
 
 
 class Wrap(Struct, frozen=True):
-    """A step that is added to the handlers of `commands`. Commands that an apply version lacks are
-    skipped. No commands means all those of earlier subjects."""
+    """A step that is added to the handlers of `commands`. Commands that no earlier subject has
+    are skipped. No commands means all those of earlier subjects."""
 
     step: Callable[..., object]
     commands: tuple[type[Any], ...]
@@ -33,9 +33,10 @@ class Wrap(Struct, frozen=True):
 
 
 class Subject(Struct, frozen=True):
-    """What one subject adds from apply version `since` on."""
+    """What one subject adds to the handlers."""
 
-    since: int
+    #: The apply version that brings it, while a cluster can still be at an earlier one.
+    since: int = 0
     commands: Handlers = {}
     #: Handlers that take the place of earlier ones. The wrappers of these commands stay.
     replaces: Handlers = {}

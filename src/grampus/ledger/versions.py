@@ -1,9 +1,8 @@
 """The apply versions that this program knows. Each has a handler for every command. Their schemas
 are in `migrations/`.
 
-The apply version of a ledger is stored in the ledger. A new file always starts with FIRST, whatever
-program creates it, so that applying a log from its beginning always gives the same ledger. The
-command `commands.RaiseVersion` increases it.
+The apply version of a ledger is stored in the ledger. A new file starts with OLDEST_APPLIED, and
+the command `commands.RaiseVersion` increases it.
 
 The rules of a released version never change. A handler that decides differently, a new command or a
 new column belongs to the next version, which keeps all other rules. A command that needs an
@@ -76,9 +75,12 @@ from grampus.ledger.topics import handlers as topics
 from grampus.ledger.vault import handlers as vault
 from grampus.ledger.windows import handlers as windows
 
-FIRST = 1
+#: The version of the previous release. Only `migrations/` knows the ones before it.
+OLDEST_APPLIED = 14
 #: The newest version that is released. Handlers and scripts of a later one may still change.
 RELEASED = 14
+#: The newest version that this program knows.
+NEWEST = 15
 #: What is added to the handlers of runs. Each subject wraps those above it, so the order decides
 #: the revisions of events, and never changes for subjects of a released version.
 SUBJECTS: tuple[Subject, ...] = (
@@ -152,25 +154,23 @@ class Handlers(Struct, frozen=True):
 
 def newest() -> int:
     """Returns the newest apply version that this program knows."""
-    return max(runs_handlers.HANDLERS)
+    return NEWEST
 
 
 def chains(version: int) -> dict[type[Any], Chain]:
     """Returns what each command does under an apply version, except the commands for keys."""
     subjects = (subject for subject in SUBJECTS if subject.since <= version)
-    return compose(runs_handlers.HANDLERS[version], subjects)
+    return compose(runs_handlers.HANDLERS, subjects)
 
 
 def handlers(version: int) -> Handlers:
     """Returns the command handlers of an apply version."""
-    return Handlers(cluster_handlers.HANDLERS[version], handlers_of(chains(version)))
+    return Handlers(cluster_handlers.HANDLERS, handlers_of(chains(version)))
 
 
 def command_types(to: int) -> list[type[Any]]:
     """Returns the commands of all apply versions up to `to`."""
-    kinds: list[type[Any]] = []
-    for version in range(FIRST, to + 1):
-        kinds += (*cluster_handlers.HANDLERS[version], *runs_handlers.HANDLERS[version])
+    kinds = [*cluster_handlers.HANDLERS, *runs_handlers.HANDLERS]
     for subject in SUBJECTS:
         if subject.since <= to:
             kinds += (*subject.commands, *subject.contains)

@@ -28,12 +28,6 @@ from grampus.consensus.interfaces import Listener, Replica
 from grampus.domain.datasets.records import SPOOL_FOLDER
 from grampus.errors import Refused
 from grampus.gateway.core.forwarded import Sender, TrustedProxies
-from grampus.ledger.apply_versions import (
-    CHECKSUM_VERSION,
-    PARTIAL_VERSION,
-    PROCESS_VERSION,
-    WARNING_VERSION,
-)
 from grampus.ledger.homes.queries import find_deleted
 from grampus.ledger.keys.queries import KeyQueries
 from grampus.ledger.proposer import Proposer
@@ -198,13 +192,7 @@ class LeaderServices:
         self.alert_sender = NotificationSender(
             self.proposer, connections.run_readers, self.clock, delivery.deliver
         )
-        self.report_writer = ReportWriter(
-            self.proposer,
-            self.clock,
-            takes_partial=lambda: queries.has_version(PARTIAL_VERSION),
-            takes_warnings=lambda: queries.has_version(WARNING_VERSION),
-            takes_transfers=lambda: queries.has_version(PROCESS_VERSION),
-        )
+        self.report_writer = ReportWriter(self.proposer, self.clock)
         attempts = config.data / "worker" / "attempts"
         self._log_store: AsyncLogStore | None = None
         self._log_repair: LogRepair | None = None
@@ -216,7 +204,7 @@ class LeaderServices:
                 self._log_folder,
                 SystemClock(),
                 data=config.data,
-                checksums=lambda: queries.has_version(CHECKSUM_VERSION),
+                checksums=lambda: True,
             )
             replica.subscribe(_contained("deleting logs", store.on_commit))
             self._log_repair = LogRepair(store, log_peers, SystemClock())

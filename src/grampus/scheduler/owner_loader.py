@@ -7,7 +7,6 @@ from grampus.domain.access.roles import EVERYTHING, Grant, Role, patterns_for
 from grampus.domain.resources.quota import TeamRules
 from grampus.ledger.access.events import AccessChanged
 from grampus.ledger.access.rows import has_users
-from grampus.ledger.apply_versions import QUOTA_VERSION
 from grampus.ledger.isolation.events import IsolationChanged
 from grampus.ledger.isolation.queries import read_mode, team_of_run
 from grampus.ledger.quotas.events import QuotaChanged
@@ -70,8 +69,7 @@ class OwnerLoader:
 
     def _read_rules(self) -> TeamRules:
         db = self._db
-        version = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-        quotas = read_quotas(db) if version >= QUOTA_VERSION else ()
+        quotas = read_quotas(db)
         if not has_users(db):
             return TeamRules(quotas)
         grants = [Grant(Role.AUTHOR, each) for each in author_patterns(db) if each != EVERYTHING]

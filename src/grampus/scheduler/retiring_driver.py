@@ -5,15 +5,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 
-from grampus.ledger.apply_versions import RETIRING_VERSION
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.events import EndpointChanged, ServiceChanged
-from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
-from grampus.ledger.services.commands import FollowLoad, RetireReplica
+from grampus.ledger.services.commands import RetireReplica
 from grampus.ledger.services.queries.requests import list_retiring
-from grampus.ledger.services.queries.scaling import list_scaled
-from grampus.ledger.services.queries.views import RetiringReplica
 from grampus.scheduler.core.retiring import Retirements
 from grampus.scheduler.proposing import propose_or_refuse
 from grampus.scheduler.trusted_clock import TrustedClock
@@ -57,22 +53,12 @@ class RetiringDriver:
             retiring = await self._reads.query_with_retries(list_retiring)
             now, at = self._clock.ticks(), self._clock.now()
             if ending := self._retirements.decide(now, at, retiring, self._servers()):
-                commands = await self._reads.query_with_retries(_make_commands, at, ending)
+                commands = [
+                    RetireReplica(at, each.service, each.run, each.since) for each in ending
+                ]
                 # After a refusal, the next read shows what has changed.
                 await propose_or_refuse(self._proposer, commands, INTERVAL_S)
             if retiring:
                 await asyncio.sleep(INTERVAL_S)
             else:
                 await self._changed.wait()
-
-
-def _make_commands(
-    queries: RunQueries, at: int, ending: Sequence[RetiringReplica]
-) -> Sequence[RetireReplica | FollowLoad]:
-    if queries.has_version(RETIRING_VERSION):
-        return [RetireReplica(at, each.service, each.run, each.since) for each in ending]
-    return [
-        FollowLoad(at, each.service, scaled.replicas, scaled.reason, ((each.run, each.since),))
-        for each in ending
-        for scaled in list_scaled(queries, each.service)
-    ]

@@ -14,13 +14,6 @@ from grampus.domain.definition.requirements import model_key
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, task_index
 from grampus.domain.flow.parking import Parked
 from grampus.domain.flow.rules import starts_attempt
-from grampus.ledger.apply_versions import (
-    DATASET_VERSION,
-    DYNAMIC_VERSION,
-    HEALTH_VERSION,
-    LEASE_VERSION,
-    RATE_VERSION,
-)
 from grampus.ledger.bookings.queries import read_booking
 from grampus.ledger.runs.airflow_waits import current_task, pool_claims
 from grampus.ledger.runs.apply.leases import has_growing_lease
@@ -98,8 +91,6 @@ WHERE kind = 'worker_failing' AND present AND evidence != '' ORDER BY since, sub
 MAX_NEXT_TASKS = 16
 #: How many tasks of a chain are read at once.
 _READ_AHEAD = 16
-#: The first apply version in which workers have endpoints.
-ENDPOINT_VERSION = 3
 #: The first apply version in which tasks clean up, and in which there are pools.
 FLOW_VERSION = 5
 
@@ -180,8 +171,6 @@ class StateLoader:
         return result
 
     def _copies(self) -> tuple[tuple[str, int], ...]:
-        if self._version() < DATASET_VERSION:
-            return ()
         return tuple(self._db.query(_COPIES))
 
     def _plans(self) -> tuple[RunPlan, ...]:
@@ -227,14 +216,10 @@ class StateLoader:
         return tuple(found)
 
     def _blames(self) -> tuple[Blame, ...]:
-        if self._version() < HEALTH_VERSION:
-            return ()
         return tuple(msgspec.json.decode(text, type=Blame) for (text,) in self._db.query(_BLAMES))
 
     def _cleanup_limits(self) -> tuple[tuple[str, int], ...]:
         """Returns when the cancelled dynamic runs have to stop cleaning up."""
-        if self._version() < DYNAMIC_VERSION:
-            return ()
         return tuple(
             self._db.query(
                 "SELECT id, expires FROM run r WHERE state = 'CANCELLING' AND hard = 0"
@@ -244,26 +229,13 @@ class StateLoader:
 
     def _hard(self) -> tuple[str, ...]:
         """Returns the runs whose cancellation also ends the tasks that clean up."""
-        if not self._has_flows():
-            return ()
         rows = self._db.query("SELECT id FROM run WHERE state = 'CANCELLING' AND hard = 1")
         return tuple(run for (run,) in rows)
 
-    def _has_flows(self) -> bool:
-        return self._version() >= FLOW_VERSION
-
-    def _version(self) -> int:
-        version: int = self._db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-        return version
-
     def _rates(self) -> tuple[tuple[str, str, int], ...]:
-        if self._version() < RATE_VERSION:
-            return ()
         return tuple(self._db.query("SELECT name, rate, started FROM pool WHERE rate != ''"))
 
     def _pools(self) -> tuple[tuple[str, int], ...]:
-        if not self._has_flows():
-            return ()
         return tuple(self._db.query("SELECT name, places FROM pool ORDER BY name"))
 
     def load_run(self, run: str) -> RunLoaded:
@@ -363,13 +335,12 @@ class StateLoader:
 
     def _sessions(self) -> tuple[WorkerSession, ...]:
         columns = "id, name, grp, slots, next_n, registered, silent IS NOT NULL, draining"
-        if self._version() >= ENDPOINT_VERSION:
-            columns += ", endpoints, memory, processors"
+        columns += ", endpoints, memory, processors"
         rows = self._db.query(f"SELECT {columns} FROM session WHERE ended IS NULL ORDER BY id")
         return tuple(WorkerSession(*row) for row in rows)
 
     def _live(self) -> tuple[LiveAttempt, ...]:
-        live, may_grow = [], self._version() >= LEASE_VERSION
+        live = []
         for (
             session,
             n,
@@ -383,7 +354,7 @@ class StateLoader:
             version,
             started,
             cancelled,
-        ) in self._db.query(_LIVE.format(cancelled=_CANCELLED if self._has_flows() else "0")):
+        ) in self._db.query(_LIVE.format(cancelled=_CANCELLED)):
             graph = self._graphs.get(self._db, workflow, version)
             assert graph is not None
             needs = graph.endpoints.get(index)
@@ -393,7 +364,7 @@ class StateLoader:
                 bool(cancelled),
                 pool_claims(self._db, graph, run, index)
                 + scheduler_claims(self._db, graph, run, index),
-                started if may_grow and has_growing_lease(graph.task(index)) else None,
+                started if has_growing_lease(graph.task(index)) else None,
                 needs=graph.needs_of(index), name=graph.label(index), started=started,
             )  # fmt: skip
             if task_index(index) in graph.booked and (found := read_booking(self._db, session, n)):
@@ -416,7 +387,7 @@ class StateLoader:
         """Returns the tasks that can start, then the elements of `maps`."""
         find_graph = partial(self._graphs.get, self._db)
         ready, turns = [], Turns(self._db, find_graph)
-        for table in ("task_run", "element") if self._has_flows() else ("task_run",):
+        for table in ("task_run", "element"):
             rows = self._db.query(_READY.format(table=table) + tail, args)
             for run, index, attempt, due, retrying, workflow, version, priority, paused in rows:
                 graph = self._graphs.get(self._db, workflow, version)

@@ -11,14 +11,14 @@ HEADER = """\
 # What each ledger command does, from top to bottom. Names are functions below `grampus.ledger`.
 # Written by `pytest tests/scenarios/ledger --rewrite`. Lines for a released version never change.
 #
-#   3+, 3-4     the apply versions in which the line counts
+#   14+, 14     the apply versions in which the line counts
 #   handler     applies the command
 #   contains    applies the commands within it, each with all its lines
 #   after       runs next, also after a refusal
 #   on events   runs next, with the events of the lines above it
 #   around      encloses the lines above it: it begins before them, and can refuse the command
 """
-ALL = range(versions.FIRST, versions.newest() + 1)
+ALL = range(versions.OLDEST_APPLIED, versions.newest() + 1)
 
 
 def name_of(function):
@@ -36,7 +36,7 @@ def steps_by_command(version):
     subjects = [each for each in versions.SUBJECTS if each.since <= version]
     for index, subject in enumerate(subjects):
         for kind, step in subject.extends.items():
-            inner = compose(versions.runs_handlers.HANDLERS[version], subjects[:index])[kind]
+            inner = compose(versions.runs_handlers.HANDLERS, subjects[:index])[kind]
             if inner.wraps:  # They still run, inside the new handler.
                 found[kind] = [*steps_of(inner), ("around", name_of(step))]
     for kind, handler in versions.handlers(version).keys.items():
@@ -71,7 +71,7 @@ def test_the_file_shows_every_step_of_every_command(request):
 
 
 def test_each_subject_is_in_a_place_where_it_takes_effect():
-    base = versions.runs_handlers.HANDLERS[ALL[-1]]
+    base = versions.runs_handlers.HANDLERS
     contained = set()
     for index, subject in enumerate(versions.SUBJECTS):
         earlier = set(compose(base, versions.SUBJECTS[:index]))
@@ -86,7 +86,7 @@ def test_each_subject_is_in_a_place_where_it_takes_effect():
 
 def test_the_command_types_are_those_that_have_a_handler():
     handled = set()
-    for version in range(versions.FIRST, versions.newest() + 1):
+    for version in range(versions.OLDEST_APPLIED, versions.newest() + 1):
         handlers = versions.handlers(version)
         handled |= {*handlers.keys, *handlers.runs}
         assert set(versions.command_types(version)) == handled

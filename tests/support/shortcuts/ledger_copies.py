@@ -1,6 +1,6 @@
 """Lets tests copy a migrated ledger instead of migrating their own.
 
-Most tests begin by raising an almost empty ledger to the newest apply version. The scripts take
+Most tests begin by creating a ledger, and raising it to the newest apply version. The scripts take
 about 50 ms, and a copy of their result takes 3. A migration depends only on the content of the
 ledger, so each distinct content is still migrated, but once per process.
 
@@ -35,15 +35,9 @@ def _migrated(content, version):
     return connection
 
 
-def _copy_migrated(ledger, command):
-    version = ledger._decoder.decode(command).to
+def _copy_migrated(ledger, version):
     connection = ledger.database._connection
-    if (
-        ledger.apply_version == versions.FIRST < version <= ledger._newest
-        and (ledger._path == ":memory:" or ledger.applied_index == 0)
-        and not connection.in_transaction
-        and scripts() == _SCRIPTS
-    ):
+    if not connection.in_transaction and _SCRIPTS.items() <= scripts().items():
         source = _migrated(connection.serialize("main"), version)
         with connection.backup("main", source, "main") as backup:
             backup.step()
@@ -56,18 +50,26 @@ def _composed(version, *tables):
 
 def _handlers(version):
     """Composing the handlers takes another 5 ms. Some tests change their tables, hence the key."""
-    tables = (versions.cluster_handlers.HANDLERS[version], versions.runs_handlers.HANDLERS[version])
-    composed = _composed(version, *(tuple(table.items()) for table in tables))
-    return versions.Handlers(tables[0], dict(composed.runs))
+    tables = (versions.cluster_handlers.HANDLERS, versions.runs_handlers.HANDLERS)
+    key = (len(versions.SUBJECTS), *(tuple(table.items()) for table in tables))
+    return versions.Handlers(tables[0], dict(_composed(version, *key).runs))
 
 
 def install():
-    apply = Ledger.apply
+    create, apply = Ledger._create, Ledger.apply
+
+    def create_from_copy(ledger):
+        with ledger.database.transaction():
+            migrate_schema(ledger.database, 1)
+        _copy_migrated(ledger, versions.OLDEST_APPLIED)
+        create(ledger)
 
     def apply_to_copy(ledger, index, term, commands):
-        if commands and commands[0].startswith(_RAISE) and index == ledger.applied_index + 1:
-            _copy_migrated(ledger, commands[0])
+        if commands and commands[0].startswith(_RAISE) and index == ledger.applied_index + 1 == 1:
+            version = ledger._decoder.decode(commands[0]).to
+            if ledger.apply_version < version <= min(ledger._newest, max(_SCRIPTS)):
+                _copy_migrated(ledger, version)
         return apply(ledger, index, term, commands)
 
-    Ledger.apply = apply_to_copy
+    Ledger._create, Ledger.apply = create_from_copy, apply_to_copy
     versions.handlers = _handlers

@@ -160,7 +160,7 @@ def test_version_1_makes_of_a_log_what_it_always_did(seed: int) -> None:
     assert play(seed) == RELEASED[seed]
 
 
-RELEASED_VERSIONS = range(versions.FIRST, versions.RELEASED + 1)
+RELEASED_VERSIONS = range(versions.OLDEST_APPLIED, versions.RELEASED + 1)
 
 
 @cache

@@ -267,7 +267,7 @@ def test_a_rejoin_empties_a_log_and_a_ledger_on_another_disk(linked_folder):
 def test_a_single_node_confirms_nothing_once_its_log_is_deleted(folder, deleted):
     async def scenario(ledger):
         replica = await SingleNodeReplica.open(folder.log, ledger)
-        command = encode_command(RaiseVersion(0, versions.FIRST))
+        command = encode_command(RaiseVersion(0, versions.OLDEST_APPLIED))
         await replica.propose([command])
         shutil.rmtree(folder.path / deleted)
         with pytest.raises(OutcomeUnknown):

@@ -104,7 +104,7 @@ async def receive_definition(
     await check_rights(backend, uploads, workflow, purpose)
     if workflow.bundle is not None and await uploads.foreign([workflow.bundle]):
         raise _missing_bundle(workflow.bundle)
-    return await with_notebook_folders(backend, workflow)
+    return with_notebook_folders(workflow)
 
 
 async def check_rights(

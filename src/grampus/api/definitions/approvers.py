@@ -11,7 +11,6 @@ from grampus.domain.flow.workflow_calls import approvals_of
 from grampus.domain.workflow import Approve, Workflow
 from grampus.errors import Problem
 from grampus.ledger.access.rows import find_person, grants_of, has_users
-from grampus.ledger.apply_versions import APPROVAL_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -19,7 +18,7 @@ def check_approvers(queries: RunQueries, workflow: Workflow) -> list[Problem]:
     """Returns the problems of `who` and `second`. Groups are not checked, because only the identity
     provider knows them."""
     db, problems = queries.database, []
-    for task in workflow.tasks if queries.has_version(APPROVAL_VERSION) else ():
+    for task in workflow.tasks:
         approve, field = task.action, f"tasks.{task.name}.approve"
         if not isinstance(approve, Approve) or not (approve.who or approve.second):
             continue

@@ -23,7 +23,6 @@ from grampus.domain.validation.dated_reads import (
 )
 from grampus.domain.workflow import Workflow
 from grampus.errors import Problem
-from grampus.ledger.apply_versions import DATA_RULES_VERSION
 from grampus.ledger.datasets.users import find_users
 from grampus.ledger.runs.dataset_rows import latest_key
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -63,8 +62,6 @@ async def check_dated_reads(
 def _read_known(
     queries: RunQueries, workflows: Sequence[Workflow], visible: Visible
 ) -> _Known | None:
-    if not queries.has_version(DATA_RULES_VERSION):
-        return None  # Publishing advises the upgrade.
     dates = find_known_dates(workflows, partial(newest_version, queries))
     known, db = _Known(dates, {}, set(), list(workflows)), queries.database
     own = {each.name for each in workflows}

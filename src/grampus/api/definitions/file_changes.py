@@ -12,7 +12,6 @@ from grampus.domain.definition.file_dates import compare_files
 from grampus.domain.workflow import Workflow
 from grampus.errors import NotFound
 from grampus.ledger.access.acting import ACTING
-from grampus.ledger.apply_versions import FILE_DATE_VERSION
 from grampus.ledger.deployments.commands import RecordFileChanges
 from grampus.ledger.runs.commands import COMMAND_LIMIT
 from grampus.ledger.runs.file_dates import find_previous
@@ -30,7 +29,7 @@ async def record_file_changes(
 ) -> None:
     """Call it just before you propose their versions."""
     bundles = {each.name: each.bundle for each in workflows if each.bundle is not None}
-    if not bundles or not await backend.reads.query(RunQueries.has_version, FILE_DATE_VERSION):
+    if not bundles:
         return
     await backend.barrier()
     commands = []

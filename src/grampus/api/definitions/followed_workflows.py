@@ -11,7 +11,6 @@ from grampus.domain.schedules.schedule import is_planned
 from grampus.domain.schedules.schedule_names import schedules_of, time_zone_of
 from grampus.domain.schedules.window import TickSource, tick_sources
 from grampus.domain.workflow import Schedule, Workflow
-from grampus.ledger.apply_versions import WINDOW_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import read_tick_sources
 
@@ -29,9 +28,7 @@ async def with_followed_zones(
         if schedule.tz:
             return schedule
         tz = await _zone_of(backend, schedule.after[0], beside or {})
-        inherits = schedule.per is None and await backend.reads.query(
-            RunQueries.has_version, WINDOW_VERSION
-        )
+        inherits = schedule.per is None
         return replace(schedule, tz=tz, inherits_tz=inherits)
 
     if all(schedule.tz for schedule in schedules_of(workflow).values()):

@@ -6,20 +6,16 @@ import posixpath
 
 from msgspec.structs import replace
 
-from grampus.api.backend import Backend
-from grampus.domain.required_version import FOLDER_VERSION
 from grampus.domain.workflow import Notebook, Task, Workflow
-from grampus.ledger.runs.queries.queries import RunQueries
 
 
-async def with_notebook_folders(backend: Backend, workflow: Workflow) -> Workflow:
+def with_notebook_folders(workflow: Workflow) -> Workflow:
     """Returns the workflow with `folder: read` in the notebook tasks that do not say where they
     start. Stored definitions have no `folder`, and start where they always did."""
     tasks = tuple(map(_with_folder, workflow.tasks))
     if tasks == workflow.tasks:
         return workflow
-    is_known = await backend.reads.query(RunQueries.has_version, FOLDER_VERSION)
-    return replace(workflow, tasks=tasks) if is_known else workflow
+    return replace(workflow, tasks=tasks)
 
 
 def _with_folder(task: Task) -> Task:

@@ -24,7 +24,6 @@ from grampus.experiments import messages
 from grampus.experiments.messages import EMPTY, TORN, Message, Reply
 from grampus.experiments.views.listing import KeptPages
 from grampus.ids import content_hash
-from grampus.ledger.apply_versions import CHECKSUM_VERSION, EXPERIMENT_VERSION
 from grampus.ledger.experiments import queries
 from grampus.ledger.experiments.commands import (
     AttemptKey,
@@ -34,7 +33,6 @@ from grampus.ledger.experiments.commands import (
     Stage,
 )
 from grampus.ledger.models.commands import ModelCommand
-from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.tasks.installer.extras import has_packages, install_extra, unsupported_versions
 
 log = logging.getLogger("grampus.api")
@@ -101,20 +99,15 @@ class Journal:
         reads = self.backend.reads
         if problem := await asyncio.to_thread(unsupported_versions, "mlflow"):
             raise BrokenMlflow(f"{NO_MLFLOW}another MLflow on this server. {problem}")
-        has_journal = await reads.query(RunQueries.has_version, EXPERIMENT_VERSION)
         if not await asyncio.to_thread(has_packages, "mlflow"):
-            has_experiments = has_journal and any(await reads.query(queries.measure_journal))
+            has_experiments = any(await reads.query(queries.measure_journal))
             text = f"{NO_MLFLOW}MLflow on the servers: {install_extra('mlflow')}"
             raise BrokenMlflow(text) if has_experiments else Refused(text)
-        if not has_journal:
-            raise Refused(f"{NO_MLFLOW}the newest Grampus on every server")
 
     async def rebuild(self) -> None:
         """Brings the copy of a new server, or of a new MLflow, up to date before anybody waits for
         it. It does nothing for a short journal."""
         reads = self.backend.reads
-        if not await reads.query(RunQueries.has_version, EXPERIMENT_VERSION):
-            return
         if sum(await reads.query(queries.measure_journal)) < REBUILD_BYTES:
             return
         version = await asyncio.to_thread(_version_to_build, self._built_file)
@@ -164,8 +157,7 @@ class Journal:
             self._waiting -= 1
         try:
             if not self.process.is_running:
-                checksums = await self.backend.reads.query(RunQueries.has_version, CHECKSUM_VERSION)
-                await self.process.start(checksums)
+                await self.process.start(True)
                 self.file = Path(os.fsdecode((await self.ask(messages.Locate())).body))
             await self.backend.barrier()
             await self._catch_up()

@@ -35,7 +35,6 @@ from grampus.domain.workbench import (
 from grampus.domain.workflow import DEFAULT_GROUP
 from grampus.errors import InvalidInput, Problem, Refused
 from grampus.ids import content_hash, run_id_of_key
-from grampus.ledger.apply_versions import INTERPRETER_VERSION
 from grampus.ledger.reservations.queries import list_reservations
 from grampus.ledger.runs.commands import ApplyWorkflow2, SubmitTrial, pack_definition
 from grampus.ledger.runs.events import EndpointChanged, RunDeleted, RunFinished
@@ -55,8 +54,6 @@ MAX_PER_PERSON = 10
 #: The least memory limit, in bytes. Jupyter and an empty kernel take most of it.
 MIN_MEMORY = 256_000_000
 _MAX_MEMORY, _MIN_SHARE = 1 << 46, 0.05
-#: The apply version from which on an endpoint can prefer a worker.
-_PREFERRING_VERSION = 8
 #: States in which an interpreter can change to READY.
 _COMES = (InterpreterState.WAITING, InterpreterState.STARTING)
 
@@ -153,8 +150,6 @@ async def _preferred_workers(
 ) -> tuple[str, str]:
     """Returns the worker that wins at any load, and the one that wins a near tie. The first was
     asked for, or has files of the person that exist nowhere else. The second has their packages."""
-    if not await backend.reads.query(RunQueries.has_version, _PREFERRING_VERSION):
-        return "", ""
     if setup.worker:
         return setup.worker, ""
     kernels = {k.name: k.workers for k in await list_kernels(backend.keys) if k.group == group}
@@ -177,8 +172,7 @@ async def _preferred_workers(
         return min(idlest, key=lambda worker: counts[worker]), ""
     if best is None:
         return "", ""
-    can_lean = await backend.reads.query(RunQueries.has_version, INTERPRETER_VERSION)
-    return ("", best.worker) if can_lean and not best.has_own_files else (best.worker, "")
+    return ("", best.worker) if not best.has_own_files else (best.worker, "")
 
 
 async def _publish_workflow(backend: Backend, group: str) -> None:

@@ -12,11 +12,10 @@ from errno import EDQUOT, ENOSPC
 
 from grampus.api.backend import Backend
 from grampus.api.problems import unwrap_answer
-from grampus.api.requests.version_support import explain_mismatch
 from grampus.domain.scalars.size import format_size
-from grampus.errors import Refused, VersionMismatch
+from grampus.errors import Refused
 from grampus.ledger.notes.commands import FreeNoteSpace
-from grampus.ledger.notes.sync_queries import can_sync, notes_size, removable_size
+from grampus.ledger.notes.sync_queries import notes_size, removable_size
 
 
 def limit_for_programs(backend: Backend) -> int:
@@ -38,7 +37,7 @@ async def make_room(backend: Backend, size: int, *, by_program: bool) -> bool:
     and helps."""
     allowed = (limit_for_programs(backend) if by_program else backend.notes_limit) - size
     excess = await backend.reads.query(notes_size) - allowed
-    if excess <= 0 or not await backend.reads.query(can_sync):
+    if excess <= 0:
         return True
     if await backend.reads.query(removable_size, not by_program) < excess:
         return False
@@ -71,13 +70,3 @@ def full_disk_refused() -> Iterator[None]:
         if error.errno not in (ENOSPC, EDQUOT):
             raise
         raise Refused("the disk of the server is full, so nothing was saved") from error
-
-
-async def require_sync(backend: Backend, what: str = "working copies") -> None:
-    """Raises VersionMismatch before apply version 8."""
-    if await backend.reads.query(can_sync):
-        return
-    await backend.barrier()
-    if not await backend.reads.query(can_sync):
-        text = f"{what} need a newer version"
-        raise await explain_mismatch(backend, VersionMismatch(text), lambda known: text)

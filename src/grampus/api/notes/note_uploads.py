@@ -15,15 +15,15 @@ from grampus.api.backend import Backend
 from grampus.api.notes.note_bytes import (
     stored_notebook_problem,
 )
-from grampus.api.notes.note_room import full_disk_refused, require_room, require_sync
+from grampus.api.notes.note_room import full_disk_refused, require_room
 from grampus.api.offloading.offload import offload
 from grampus.api.problems import unwrap_answer
 from grampus.api.requests.bodies import read_body
-from grampus.domain.note_path import NOTE_LIMIT, describe_too_large, is_notebook, size_limit
+from grampus.domain.note_path import describe_too_large, is_notebook, size_limit
 from grampus.errors import InvalidInput, NotFound, Problem, Refused, TooLarge
 from grampus.ids import content_hash
 from grampus.ledger.notes.commands import LAST_PIECE, AddNotePiece
-from grampus.ledger.notes.sync_queries import can_sync, sizes_of_versions
+from grampus.ledger.notes.sync_queries import sizes_of_versions
 
 #: A larger note is received only if there is room for it, even if the servers have its bytes.
 UNCHECKED_BYTES = 1024 * 1024
@@ -35,10 +35,6 @@ async def receive_note(backend: Backend, path: str, request: Request) -> tuple[s
     """Stores the body as a blob, and returns its hash and size."""
     declared = request.headers.get("content-length", "")
     size, limit = int(declared) if declared.isdecimal() else 0, size_limit(path)
-    if not await backend.reads.query(can_sync):
-        limit = NOTE_LIMIT
-        if size > limit:
-            raise TooLarge(f"a note has at most {limit >> 20} MiB until every server is upgraded")
     return await _store(backend, path, size, read_body(request, limit, "a note"))
 
 
@@ -47,7 +43,6 @@ async def receive_piece(
 ) -> tuple[str, int] | None:
     """Stores the body as a piece of the user's upload with this name. After the last piece, stores
     the whole file as a blob, and returns its hash and size."""
-    await require_sync(backend, "uploads in pieces")
     with full_disk_refused():
         hash, size = await backend.blobs.add(read_body(request, PIECE_LIMIT, "a piece"))
     name = content_hash((f"{user}\n\n" * bool(user) + f"{path}\n{upload}").encode())
@@ -86,7 +81,6 @@ async def _store(
     if is_notebook(path):
         if problem := await offload(backend, stored_notebook_problem, backend, path, hash):
             raise InvalidInput([Problem(problem, field="body")])
-    has_limit = await backend.reads.query(can_sync)
-    if has_limit and not await backend.reads.query(sizes_of_versions, [hash]):
+    if not await backend.reads.query(sizes_of_versions, [hash]):
         await require_room(backend, size, by_program=False)
     return hash, size

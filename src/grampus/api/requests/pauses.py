@@ -10,11 +10,9 @@ from grampus.api.backend import Backend
 from grampus.api.problems import unwrap_answer
 from grampus.api.requests.author import author_name
 from grampus.api.requests.time_parameters import TIME_SCHEMA, read_time
-from grampus.api.requests.version_support import require_version
 from grampus.api.schemas.base import time_text
 from grampus.domain.scalars.duration import UNITS
 from grampus.errors import InvalidInput, Problem
-from grampus.ledger.apply_versions import PAUSE_END_VERSION
 from grampus.ledger.pauses.commands import PauseUntil
 from grampus.ledger.runs.apply.rows.pause_rows import Kind
 
@@ -46,5 +44,4 @@ async def pause_until(backend: Backend, kind: Kind, name: str, until: str, *, fo
     """Raises InvalidInput, NotFound, Refused and VersionMismatch."""
     now = backend.clock.now()
     end = read_end(until, now)
-    await require_version(backend, PAUSE_END_VERSION, "a pause with an end")
     unwrap_answer(await backend.propose(PauseUntil(now, kind, name, end, author_name(), force)))

@@ -25,7 +25,6 @@ from grampus.domain.schedules.window import Window, window_at
 from grampus.domain.templates.template import is_template, references_in, texts_in, tick_scope
 from grampus.domain.workflow import StartWorkflow, Workflow
 from grampus.errors import Refused
-from grampus.ledger.apply_versions import DATA_RULES_VERSION
 from grampus.ledger.runs.apply.datasets.dated_partitions import read_dates
 from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.runs.dataset_rows import latest_key
@@ -99,8 +98,6 @@ def _refuse_dated(
 
 def _loads_other_data(queries: RunQueries, workflow: Workflow, window: Window) -> bool:
     """Returns True if the tasks' templates give the run other days than the newest date had."""
-    if not queries.has_version(DATA_RULES_VERSION):
-        return False
     date = find_newest_date(queries.database, workflow.name, window.end)
     if date is None:
         return False

@@ -12,13 +12,12 @@ from grampus.domain.reruns.plan import Plan
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.schedules.tick_names import describe_tick
 from grampus.domain.workflow import StartWorkflow, Task
-from grampus.ledger.apply_versions import UNDO_VERSION
 from grampus.ledger.datasets.history import read_undone_dates
 from grampus.ledger.datasets.undo_plan import find_obstacle, read_reversals
 from grampus.ledger.runs.apply.reruns.planning import Rerun
 from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_flow.inputs import Inputs, read_levels
-from grampus.ledger.runs.dataset_flow.ordering import Ordering, has_dataset_flow
+from grampus.ledger.runs.dataset_flow.ordering import Ordering
 from grampus.ledger.runs.dataset_flow.selection import choose
 from grampus.ledger.runs.dataset_rows import VersionKey, has_version, is_draft, latest_key, trial_of
 from grampus.ledger.runs.partition_rows import read_depth
@@ -155,7 +154,7 @@ def backfill_notes(
 ) -> list[str]:
     """`workflow` will run for each of `ticks`."""
     db, whole = queries.database, _built_on_whole(written)
-    known = written if has_dataset_flow(db) else ()
+    known = written
     empty = {name for name in known if not latest_key(db, name, "").version}
     return _notes_on_backfill(queries, workflow, ticks, whole) + _notes_on_others(written, empty)
 
@@ -163,8 +162,6 @@ def backfill_notes(
 def _notes_on_rerun(queries: RunQueries, run: str, written: list[str]) -> list[str]:
     """Names the version before the run, for each dataset that it has changed and writes again."""
     db = queries.database
-    if not has_dataset_flow(db):
-        return [_on_top(written)] if written else []
     notes = []
     again = [name for name in written if db.one(_BASE, (run, name))]
     if len(again) > 1 and _can_undo(queries, run, again):
@@ -184,7 +181,7 @@ def _notes_on_rerun(queries: RunQueries, run: str, written: list[str]) -> list[s
 
 def _can_undo(queries: RunQueries, run: str, names: list[str]) -> bool:
     """Returns True if `dataset undo` would take back exactly these datasets."""
-    if not queries.has_version(UNDO_VERSION) or trial_of(queries.database, run):
+    if trial_of(queries.database, run):
         return False
     reversals = read_reversals(queries.database, run)
     return [each.name for each in reversals] == names and not find_obstacle(queries, reversals)
@@ -200,7 +197,7 @@ def _notes_on_backfill(
         f"The runs take turns writing {_datasets(written)}, each on top of the latest version. A"
         " cursor in it doesn't go back to their dates."
     ]
-    for name in written[:_MAX_NOTES] if has_dataset_flow(db) else ():
+    for name in written[:_MAX_NOTES]:
         bases = [base for tick, base in db.query(_PRESENT, (name, workflow)) if tick in wanted]
         if bases:
             notes.append(

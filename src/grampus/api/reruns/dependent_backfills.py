@@ -7,7 +7,6 @@ from collections.abc import Iterable, Sequence
 
 from grampus.api.backend import Backend
 from grampus.api.requests.author import author_name
-from grampus.api.requests.version_support import require_version
 from grampus.api.reruns.dependents import MAX_DEPENDENTS, Dependent, dependents_of_run
 from grampus.api.reruns.preview import Preview
 from grampus.api.rights.rights import Rights
@@ -17,7 +16,6 @@ from grampus.domain.reruns.selection import UNFINISHED
 from grampus.domain.schedules.outdated import without_deadlocks
 from grampus.errors import Forbidden, Refused
 from grampus.ids import BACKFILL_PREFIX, run_id
-from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.backfills.commands import StartRepair
 from grampus.ledger.backfills.repairs import NEW_RUN
 from grampus.ledger.dependents.commands import Cause, DependentTick, WithDependents
@@ -97,7 +95,6 @@ def check_dependents(found: Sequence[Dependent], rights: Rights) -> str | None:
 async def with_dependents_of_run(
     backend: Backend, rights: Rights, command: Cause, source: str, preview: Preview
 ) -> WithDependents:
-    await require_version(backend, RERUN_VERSION, "rerunning dependents")
     found = await backend.reads.query(dependents_of_run, source, preview.running(), rights.visible)
     return with_dependents(backend, rights, command, split_new(found)[0])
 

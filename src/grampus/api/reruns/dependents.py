@@ -22,7 +22,6 @@ from grampus.domain.schedules.schedule_names import (
     workflow_of,
 )
 from grampus.domain.workflow import StartWorkflow, Wait, Workflow
-from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.backfills.follower_inputs import read_inputs
 from grampus.ledger.backfills.repairs import find_source
 from grampus.ledger.backfills.ticks import tick_results
@@ -174,7 +173,7 @@ class _Walk:
         """Returns True if the dependent needs no rerun of its own."""
         # Workflows that start each other would never end, and before links a workflow couldn't
         # have a backfill of dependents beside its own.
-        if new.is_started or not queries.has_version(LINK_VERSION):
+        if new.is_started:
             return new.workflow in (self._workflow, new.upstream)
         own = self._own.get(new.tick) if new.workflow == self._workflow else None
         if own is None or own.run != new.run or change.schedule or change.tick > new.tick:
@@ -244,7 +243,6 @@ class _Search:
         self._order_only = cache(self._read_order_only)
         sql = "SELECT name FROM data_name WHERE name > ?2 AND name < ?3 UNION ALL SELECT ?1"
         self._names: list[str] = [name for (name,) in self._db.query(sql, name_range(upstream))]
-        self._has_links = queries.has_version(LINK_VERSION)
         #: Until all runs have links: the runs that have used a success, and the tasks that waited.
         self._earlier = defaultdict[Success, list[tuple[str, str]]](list)
 
@@ -254,7 +252,7 @@ class _Search:
         for change in changes:
             yield from self._started(change)
             yield from self._linked(change)
-            if change.is_planned and self._has_links:
+            if change.is_planned:
                 yield from self._new_followers(change)
                 yield from self._partition_readers(change)
 
@@ -298,7 +296,7 @@ class _Search:
             task = name.partition("/")[2]
             if task and change.tasks is not None and task not in change.tasks:
                 continue
-            runs, links = read_users(self._db, name, change.tick) if self._has_links else ([], [])
+            runs, links = read_users(self._db, name, change.tick)
             runs += self._earlier.get((name, change.tick), ())
             users = [(date, run, via) for run, via in runs if (date := self._date_of(run))]
             users += [((link.schedule, link.tick), "", link.via) for link in links]

@@ -23,7 +23,6 @@ from grampus.domain.schedules.tick_range import read_range, ticks_up_to
 from grampus.domain.schedules.window import TickSource, common_zone, own_window, tick_sources
 from grampus.domain.workflow import Wait, Workflow
 from grampus.errors import InvalidInput, Problem
-from grampus.ledger.apply_versions import DATE_VERSION
 from grampus.ledger.backfills.selection import BAD, DONE, LIVE
 from grampus.ledger.backfills.ticks import tick_results
 from grampus.ledger.dates.commands import AcceptTicks
@@ -100,7 +99,7 @@ def plan_done_elsewhere(
 
 
 def _with_start(queries: RunQueries, workflow: Workflow, command: AcceptTicks) -> AcceptTicks:
-    if not keeps_windows(queries, workflow):
+    if not keeps_windows(workflow):
         return command
     usual = own_window(workflow, command.ticks[0], command.name, partial(newest_version, queries))
     return AcceptWindows(**asdict(command), start=read_tick_window(queries, workflow, usual).start)
@@ -169,7 +168,7 @@ def plan_carry_over(queries: RunQueries, name: str, now: int) -> list[AcceptTick
     Publishing can't do that, because `apply` knows no time zones."""
     db, find = queries.database, partial(newest_version, queries)
     sql = "SELECT first, last, at FROM accepted_time WHERE workflow = ? ORDER BY last DESC"
-    times = db.query(sql, (name,)) if queries.has_version(DATE_VERSION) else []
+    times = db.query(sql, (name,))
     if not times or (workflow := find(name)) is None:
         return []
     ticks: dict[str, set[int]] = {}
@@ -202,7 +201,7 @@ def _ticks_in(source: TickSource, times: Sequence[tuple[int, int, int]]) -> Iter
 def describe_needed(queries: RunQueries, name: str, visible: Visible, now: int) -> list[str]:
     """Names the past dates that a workflow's next runs will wait for, and that have no run."""
     find = cache(lambda each: newest_version(queries, each) if visible.has(each) else None)
-    if not queries.has_version(DATE_VERSION) or (workflow := find(name)) is None:
+    if (workflow := find(name)) is None:
         return []
     spend(_WAIT_COST * len(waits_below(workflow, find)))
 
@@ -226,7 +225,7 @@ def describe_sensors(queries: RunQueries, name: str) -> list[str]:
     """Only a running sensor of Airflow knows its dates, so its log has the exact command."""
     workflow = newest_version(queries, name)
     sensors = [task.name for task in workflow.tasks if only_waits(task)] if workflow else []
-    if not sensors or not queries.has_version(DATE_VERSION):
+    if not sensors:
         return []
     text = (
         f"its sensors ({listed(sensors)}) can't see Airflow's runs. If they wait for a date from"

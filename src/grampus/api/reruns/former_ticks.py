@@ -18,7 +18,6 @@ from grampus.domain.schedules.needs import ticks_of
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
 from grampus.domain.schedules.window import common_zone, tick_sources
 from grampus.domain.workflow import Schedule, Workflow
-from grampus.ledger.apply_versions import DATE_VERSION, LINK_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.system.allowance import spend
@@ -35,8 +34,6 @@ def describe_former_ticks(
     queries: RunQueries, workflow: Workflow, ticks: Sequence[int], tz: str, visible: Visible
 ) -> list[str]:
     """Returns a note if the days of `ticks` have used ticks that the workflow no longer plans."""
-    if not queries.has_version(LINK_VERSION):
-        return []
     sources = tick_sources(workflow, "", partial(newest_version, queries))
     tz = tz or common_zone(sources)  # A follower can inherit it.
     days = Schedule(per="day", tz=tz)
@@ -59,8 +56,6 @@ def describe_repeated_days(
     queries: RunQueries, workflow: Workflow, ticks: Sequence[int], tz: str
 ) -> list[str]:
     """Names the first stretch of days that have only succeeded for another time of day."""
-    if not queries.has_version(DATE_VERSION):
-        return []
     name, sources = workflow.name, tick_sources(workflow, "", partial(newest_version, queries))
     days = Schedule(per="day", tz=tz or common_zone(sources))
     ends = period_of(days, ticks[0]).begin, period_of(days, ticks[-1]).end

@@ -10,7 +10,7 @@ from grampus.domain.datasets.options import uses_of
 from grampus.domain.workflow import StartWorkflow
 from grampus.ledger.datasets.users import find_users
 from grampus.ledger.runs.dataset_rows import latest_key
-from grampus.ledger.runs.partition_rows import has_partitions, read_depth
+from grampus.ledger.runs.partition_rows import read_depth
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.story import listed
@@ -43,7 +43,7 @@ def _describe(queries: RunQueries, dataset: str, visible: Visible) -> Iterator[s
             continue
         if not (tasks := [task.name for task in workflow.tasks if key in task.reads]):
             continue
-        is_table = has_partitions(db) and read_depth(db, latest_key(db, dataset, "")) is not None
+        is_table = read_depth(db, latest_key(db, dataset, "")) is not None
         # The earlier rules outdate the readers of partitions even with `@latest`.
         is_tracked = is_table and workflow.data_rules != 3
         yield (

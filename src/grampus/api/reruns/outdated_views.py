@@ -9,7 +9,6 @@ from grampus.domain.access.visible import Visible
 from grampus.domain.schedules.outdated import Date
 from grampus.domain.schedules.schedule_names import time_zone_of, workflow_of
 from grampus.domain.schedules.tick_names import describe_cause
-from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.links.queries import count_outdated, read_causes
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
@@ -56,8 +55,6 @@ def describe_runs(
 def describe_run(queries: RunQueries, run: str, visible: Visible) -> str:
     """Returns why the date of a finished run is outdated, or "". Clients poll their runs, so it
     only searches if that date has used something."""
-    if not queries.has_version(LINK_VERSION):
-        return ""
     workflow = queries.database.value(
         "SELECT t.workflow FROM run_tick t CROSS JOIN run r ON r.id = t.run"
         " WHERE t.run = ? AND r.ended IS NOT NULL"

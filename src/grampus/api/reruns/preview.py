@@ -17,14 +17,12 @@ from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import FINAL_RUN, RunState
 from grampus.domain.workflow import Task, Workflow
 from grampus.errors import NotFound, Refused
-from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.backfills.repair_params import repair_params
 from grampus.ledger.runs.apply.reruns.drafts import with_drafts
 from grampus.ledger.runs.apply.reruns.offers import inherited_offers
 from grampus.ledger.runs.apply.reruns.planning import Rerun, ordering_of, plan_rerun
 from grampus.ledger.runs.apply.rows.rerun_rows import read_children
 from grampus.ledger.runs.dataset_flow.drafts import line_of
-from grampus.ledger.runs.dataset_flow.ordering import has_dataset_flow
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import make_graph
@@ -129,7 +127,7 @@ def why_replaced(queries: RunQueries, run: str, selection: Selection) -> str:
 
 def warn_of_later_run(queries: RunQueries, run: str) -> list[str]:
     """Returns the warning that a retry of the run gets, if any."""
-    text = queries.has_version(RERUN_VERSION) and describe_later_run(queries.database, run)
+    text = describe_later_run(queries.database, run)
     return [text] if text else []
 
 
@@ -159,20 +157,17 @@ async def check_plan(
     visible: Visible,
 ) -> Preview:
     """Raises Refused or NotFound before anything starts, also for an obstacle in a sub-run."""
-    if await backend.reads.query(RunQueries.has_version, RERUN_VERSION):
-        plan = await backend.reads.query(preview_rerun, source, version, selection, params, visible)
-        if (obstacle := plan.obstacle) is not None:
-            raise (NotFound if obstacle.is_unknown_name else Refused)(obstacle.message())
-        return plan
-    return Preview()
+    plan = await backend.reads.query(preview_rerun, source, version, selection, params, visible)
+    if (obstacle := plan.obstacle) is not None:
+        raise (NotFound if obstacle.is_unknown_name else Refused)(obstacle.message())
+    return plan
 
 
 def _add(preview: Preview, scope: _Scope, rerun: Rerun, version: int, path: str) -> None:
     queries, db, graph = scope.queries, scope.queries.database, rerun.graph
-    if has_dataset_flow(db):
-        stays = path or rerun.in_place
-        outer = line_of(db, rerun.source, above=True) if stays else trial_of(db, rerun.source)
-        rerun = with_drafts(db, scope.graph, rerun, _NEW_TRIAL if scope.drafts else outer)
+    stays = path or rerun.in_place
+    outer = line_of(db, rerun.source, above=True) if stays else trial_of(db, rerun.source)
+    rerun = with_drafts(db, scope.graph, rerun, _NEW_TRIAL if scope.drafts else outer)
     plan = plan_rerun(db, scope.graph, rerun)
     if plan.obstacle is None and (ordering := ordering_of(db, scope.graph, rerun)):
         preview.versions.add(queries, rerun, ordering, plan, path)

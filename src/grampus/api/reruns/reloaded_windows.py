@@ -12,7 +12,6 @@ from grampus.api.responses import local_text
 from grampus.domain.access.visible import Visible
 from grampus.domain.schedules.outdated import Date
 from grampus.domain.schedules.window import Window
-from grampus.ledger.apply_versions import RELOAD_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import find_window
 
@@ -26,7 +25,7 @@ WHERE l.stale > 0 AND v.before_reload IS NOT NULL
 
 
 def describe_reloads(queries: RunQueries, dates: Collection[Date], visible: Visible) -> list[str]:
-    rows = queries.database.query(_RELOADS) if queries.has_version(RELOAD_VERSION) else []
+    rows = queries.database.query(_RELOADS)
     reloads = {
         (workflow, run, reload)
         for schedule, tick, workflow, run, reload in rows

@@ -9,11 +9,10 @@ from fastapi import Path, Query
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests import paging
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer, require_version
 from grampus.api.rights.rights import TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.schemas.alerts import (
@@ -59,7 +58,6 @@ from grampus.ledger.alerts.queries import (
 from grampus.ledger.alerts.raising import MAX_WAITING
 from grampus.ledger.alerts.titles import describe, plain, title_of
 from grampus.ledger.alerts.views import NotificationView, RuleView
-from grampus.ledger.apply_versions import WARNING_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.vault.queries import list_items
 
@@ -69,7 +67,7 @@ _CHANGES = responses(*WRITES, "not-found", "conflict", "version-mismatch")
 
 
 async def _propose(backend: Backend, command: AlertCommand) -> object:
-    return await propose_newer(backend, command, lambda known: "alerts need a newer version")
+    return unwrap_answer(await backend.propose(command))
 
 
 async def _check_channel(
@@ -129,8 +127,6 @@ async def rule_command(
     """Checks a rule. `declared`: workflows that are published together with it. Raises InvalidInput
     or NotFound."""
     _check_pattern(body.workflows)
-    if "warning" in body.on:
-        await require_version(backend, WARNING_VERSION, "the alert kind `warning`")
     if "worker" in body.on and body.workflows != "*":
         text = "`worker` belongs to no workflow: make a rule of its own for it, without a pattern"
         raise InvalidInput([Problem(text, field="workflows", found=repr(body.workflows))])

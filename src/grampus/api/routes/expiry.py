@@ -5,9 +5,8 @@ from __future__ import annotations
 from typing import Annotated
 
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.upkeep import AuthorityAnswer, ExpiryAnswer, ExpiryLine, SnapshotAgeRequest
 from grampus.domain.cluster.expiry import Expiring, find_notice
@@ -48,7 +47,7 @@ async def put_snapshot_age(
     backend: TheBackend, asked: Annotated[SnapshotAgeRequest, json_body()]
 ) -> None:
     command = SetSnapshotAge(backend.clock.now(), asked.max_age)
-    await propose_newer(backend, command, lambda version: "this alert needs a newer version")
+    unwrap_answer(await backend.propose(command))
 
 
 @router.post(
@@ -65,7 +64,7 @@ async def renew_authority(backend: TheBackend) -> AuthorityAnswer:
 
     certificate = backend.expiries.reissue_authority()
     command = PublishAuthority(backend.clock.now(), certificate)
-    await propose_newer(backend, command, lambda version: "renewing needs a newer version")
+    unwrap_answer(await backend.propose(command))
     await backend.barrier()
     await backend.expiries.adopt_authority()
     expires = time_text(validity(certificate)[1])

@@ -11,7 +11,6 @@ from grampus.api.dependencies import AppState, TheState, new_router, wait_until_
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer
 from grampus.api.router import may_be_heavy
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.upkeep import HeldLine, HeldList, HeldRequest
@@ -63,7 +62,7 @@ async def decide_held(
     backend, release = state.backend, action == "release"
     if asked.all and release:
         ending = EndHold(backend.clock.now())
-        await propose_newer(backend, ending, lambda version: "holds need a newer version")
+        unwrap_answer(await backend.propose(ending))
         await backend.barrier()
     held = {each.id: each for each in await _read_held(state)}
     if unknown := [id for id in asked.ids if id not in held]:

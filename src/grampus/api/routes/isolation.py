@@ -5,9 +5,8 @@ from __future__ import annotations
 from typing import Annotated
 
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer
 from grampus.api.router import may_be_heavy
 from grampus.api.schemas.isolation import IsolationAnswer, IsolationRequest
 from grampus.ledger.isolation.commands import SetIsolation
@@ -33,4 +32,4 @@ async def set_isolation(
     backend: TheBackend, asked: Annotated[IsolationRequest, json_body()]
 ) -> None:
     command = SetIsolation(backend.clock.now(), asked.mode)
-    await propose_newer(backend, command, lambda version: "isolation needs a newer version")
+    unwrap_answer(await backend.propose(command))

@@ -8,10 +8,9 @@ from fastapi import Path
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer
 from grampus.api.rights.rights import TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.schemas.pools import PoolAnswer, PoolHolder, PoolList, PoolRequest
@@ -24,10 +23,6 @@ from grampus.ledger.pools.queries import PoolView, list_pools
 router = new_router("/api/v1", wait_until_current, tags=["pools"])
 
 Name = Annotated[str, Path(description="Name of the pool.", max_length=64, examples=["warehouse"])]
-
-
-def _newer(version: int) -> str:
-    return "pools need a newer version"
 
 
 def _answer(view: PoolView) -> PoolAnswer:
@@ -80,11 +75,9 @@ async def put_pool(
                                     allowed=allowed)])  # fmt: skip
     fields = backend.clock.now(), name, asked.places, author
     if asked.rate is None:
-        await propose_newer(backend, SetPool(*fields), _newer)
+        unwrap_answer(await backend.propose(SetPool(*fields)))
     else:
-        await propose_newer(
-            backend, SetPoolRate(*fields, asked.rate), lambda _: "rates need a newer version"
-        )
+        unwrap_answer(await backend.propose(SetPoolRate(*fields, asked.rate)))
     return await _find(backend, name)
 
 
@@ -97,4 +90,4 @@ async def put_pool(
     responses=responses(*WRITES, "not-found", "conflict", "version-mismatch"),
 )
 async def delete_pool(backend: TheBackend, name: Name, author: TheAuthor) -> None:
-    await propose_newer(backend, DeletePool(backend.clock.now(), name, author), _newer)
+    unwrap_answer(await backend.propose(DeletePool(backend.clock.now(), name, author)))

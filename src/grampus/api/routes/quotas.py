@@ -7,9 +7,8 @@ from typing import Annotated
 from fastapi import Path, Query
 
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer
 from grampus.api.rights.rights import TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.schemas.quotas import QuotaAnswer, QuotaList, QuotaRequest, QuotaUsageAnswer
@@ -25,10 +24,6 @@ from grampus.ledger.quotas.usage import Usage, read_usage
 router = new_router("/api/v1", wait_until_current, tags=["quotas"])
 
 Pattern = Annotated[str, Path(description="The team's names.", max_length=201, examples=["ml_*"])]
-
-
-def _newer(version: int) -> str:
-    return "quotas need a newer version"
 
 
 @router.get("/quotas", operation_id="listQuotas", summary="List the quotas of teams")
@@ -70,7 +65,7 @@ async def put_quota(
         problem = Problem("not a team", field="pattern", found=repr(pattern), allowed=allowed)
         raise InvalidInput([problem])
     command = SetQuota(backend.clock.now(), pattern, asked.slots, asked.gpus, asked.priority)
-    await propose_newer(backend, command, _newer)
+    unwrap_answer(await backend.propose(command))
     for quota in await backend.reads.query(list_quotas):
         if quota.pattern == pattern:
             return QuotaAnswer.of(quota)
@@ -84,4 +79,4 @@ async def put_quota(
     responses=responses(*WRITES, "not-found", "version-mismatch"),
 )
 async def delete_quota(backend: TheBackend, pattern: Pattern) -> None:
-    await propose_newer(backend, DeleteQuota(backend.clock.now(), pattern), _newer)
+    unwrap_answer(await backend.propose(DeleteQuota(backend.clock.now(), pattern)))

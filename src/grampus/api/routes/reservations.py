@@ -9,10 +9,9 @@ from fastapi import Query
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.offloading.offload import offload_query
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer
 from grampus.api.rights.rights import TheRights
 from grampus.api.routes.workbench.notebook_server import move_notebook_server
 from grampus.api.schemas.reservations import (
@@ -36,10 +35,6 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.story import listed
 
 router = new_router("/api/v1", wait_until_current, tags=["workers"])
-
-
-def _newer(version: int) -> str:
-    return "reserved groups need a newer version"
 
 
 @router.get("/reservations", operation_id="listReservations", summary="List reserved worker groups")
@@ -74,8 +69,8 @@ async def reserve_groups(
         f"First apply everything that matches {listed(list(patterns))} with `group: {groups[0]}`,"
         " and everything else with another group, and without the datasets that match",
     )
-    await propose_newer(
-        backend, ReserveGroups(backend.clock.now(), groups, patterns, author), _newer
+    unwrap_answer(
+        await backend.propose(ReserveGroups(backend.clock.now(), groups, patterns, author))
     )
     await move_notebook_server(backend)
     reserved = await backend.reads.query(list_reservations)
@@ -138,5 +133,5 @@ async def unreserve_groups(
     advice = "Change their `group` first, or end the rest of the reservation in the same command"
     await _refuse_misplaced(backend, left, advice)
     command = UnreserveGroups(backend.clock.now(), tuple(group), tuple(pattern), author)
-    await propose_newer(backend, command, _newer)
+    unwrap_answer(await backend.propose(command))
     await move_notebook_server(backend)

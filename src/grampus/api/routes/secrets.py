@@ -63,7 +63,7 @@ from grampus.errors import (
     Refused,
     VersionMismatch,
 )
-from grampus.ledger.apply_versions import CHOICE_VERSION, VAULT_VERSION
+from grampus.ledger.apply_versions import CHOICE_VERSION
 from grampus.ledger.vault.commands import DeleteItem, RecordKeyBackup, VaultCommand
 from grampus.ledger.vault.queries import ItemView, list_items
 
@@ -183,9 +183,7 @@ async def _propose(backend: Backend, command: VaultCommand) -> object:
 
 
 def _newer(version: int) -> str:
-    if version >= VAULT_VERSION:
-        return "this connection (its kind, its hosts or a name in an address) needs a newer version"
-    return "secrets and connections need a newer version"
+    return "this connection (its kind, its hosts or a name in an address) needs a newer version"
 
 
 @router.get(

@@ -7,18 +7,13 @@ from typing import Annotated
 from fastapi import Query
 
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.recording import record
-from grampus.api.requests.version_support import propose_newer
 from grampus.api.schemas.storage import BucketSnapshotAnswer, StorageAnswer, StorageRequest
 from grampus.ledger.bucket.commands import SetBucket, UnsetBucket
 
 router = new_router("/api/v1", wait_until_current, tags=["cluster"])
-
-
-def _newer(version: int) -> str:
-    return "a bucket needs a newer version"
 
 
 @router.get("/cluster/storage", operation_id="getStorage", summary="Show where large data is kept")
@@ -37,7 +32,7 @@ async def put_storage(
     backend: TheBackend, asked: Annotated[StorageRequest, json_body()]
 ) -> StorageAnswer:
     url = await backend.storage.prepare(asked.url)
-    await propose_newer(backend, SetBucket(backend.clock.now(), url), _newer)
+    unwrap_answer(await backend.propose(SetBucket(backend.clock.now(), url)))
     await backend.barrier()
     return await get_storage(backend)
 
@@ -54,7 +49,7 @@ async def delete_storage(
         bool, Query(description="Give up the data that only the bucket has.")
     ] = False,
 ) -> StorageAnswer:
-    await propose_newer(backend, UnsetBucket(backend.clock.now(), abandon), _newer)
+    unwrap_answer(await backend.propose(UnsetBucket(backend.clock.now(), abandon)))
     await backend.barrier()
     return await get_storage(backend)
 

@@ -29,9 +29,3 @@ def used_params(task: Task, changed: Sequence[str]) -> list[str]:
 def may_read_params(task: Task) -> bool:
     """Returns True if a task can also read params without a template, through `context()`."""
     return isinstance(task.action, Python | Notebook)
-
-
-def is_redefined(old: Task, new: Task) -> bool:
-    """Returns True if a task was told to do something else. Its files are not compared."""
-    fields = ("action", "env", "map", "when", "cwd", "files", "image", "requires")
-    return any(getattr(old, field) != getattr(new, field) for field in fields)

@@ -38,10 +38,8 @@ class StartedWorkflow(Struct, frozen=True):
     name: str
     version: int
     params: tuple[Param, ...]
-    #: The window of the run. If `is_passed`, it comes from the run that starts it, and the ledger
-    #: has to store it.
+    #: The window of the run. It comes from the run that starts it, so the ledger has to store it.
     window: Window
-    is_passed: bool
     #: Only in a bound call: the arguments that are passed, and those that take any value.
     passed: tuple[str, ...] = ()
     untyped: tuple[str, ...] = ()

@@ -81,9 +81,7 @@ def is_expression(task: Task) -> bool:
     return isinstance(task.action, Python) and task.action.call == RESULT_CALL
 
 
-def match_tasks(
-    before: Sequence[Task], tasks: Sequence[Task], rules: FlowRules, sees_shifts: bool = True
-) -> Matches:
+def match_tasks(before: Sequence[Task], tasks: Sequence[Task], rules: FlowRules) -> Matches:
     """`rules` belong to `tasks`. Identical calls match in order, each once. `sees_shifts` is False
     before apply version 12."""
     by_name = {task.name: index for index, task in enumerate(before)}
@@ -101,7 +99,7 @@ def match_tasks(
             match = unused.first(call, family)
             # Once a moved call has taken the first one's name, the numbers have shifted.
             has_shifted = match is not None and earlier_names.get(before[match].name) in by_name
-            if named == call and not (sees_shifts and has_shifted):
+            if named == call and not has_shifted:
                 match = namesake
         else:
             match = namesake if named is not None and named[:2] == call[:2] else None

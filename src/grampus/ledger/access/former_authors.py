@@ -8,7 +8,6 @@ from grampus.domain.access.roles import Role, covers, patterns_for
 from grampus.ledger.access.commands import GrantRole, RevokeRole
 from grampus.ledger.access.logins import LogInByProvider, SetPassword
 from grampus.ledger.access.rows import held_grants
-from grampus.ledger.apply_versions import OWNER_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.subject import Handler
@@ -35,8 +34,6 @@ def remember_lost_roles(handler: Handler, tx: RunTransaction, command: RoleChang
 def saved_as_author(queries: RunQueries, workflow: str, path: str, version: int, hash: str) -> bool:
     """Returns True if a former author of the workflow saved this version before they lost that
     role."""
-    if not queries.has_version(OWNER_VERSION):
-        return False
     rows = queries.database.query(
         "SELECT f.pattern FROM note n JOIN note_version v ON v.note = n.id"
         " JOIN former_author f ON f.person = v.author AND v.saved <= f.last_save"

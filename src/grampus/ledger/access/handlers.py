@@ -24,7 +24,6 @@ from grampus.ledger.access.logins import LogInByProvider, SetPassword
 from grampus.ledger.access.rows import node_token_number
 from grampus.ledger.access.scopes import account_of
 from grampus.ledger.actor import NO_STAMP, STALE_RIGHTS, As
-from grampus.ledger.apply_versions import ACCESS_VERSION, OWNER_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.keys.commands import Put
 from grampus.ledger.keys.handlers import HANDLERS as KEY_HANDLERS
@@ -45,16 +44,15 @@ def apply_as(handlers: Handlers, tx: RunTransaction, actor: As) -> object:
     if not actor.command:
         _record(tx.db, actor, actor.target, "ok", False)
         return "recorded"
-    keys = KEY_HANDLERS[tx.version]
     # Looking up the decoder for all commands would take much of a put's time.
-    kinds = (Put,) if actor.command[1:8] == b"\xa6kv-put" else (*keys, *handlers)
+    kinds = (Put,) if actor.command[1:8] == b"\xa6kv-put" else (*KEY_HANDLERS, *handlers)
     try:
         inner = decoder_of(kinds).decode(actor.command)
     except msgspec.MsgspecError:
         return Refusal("conflict", "this needs the newest Grampus on every server")
     before = len(tx.batch.events)
     tx.actor = actor
-    if handle_keys := keys.get(type(inner)):
+    if handle_keys := KEY_HANDLERS.get(type(inner)):
         tx.space.user, tx.space.account = actor.user, account_of(tx, actor)
         answer, events = handle_keys(tx.space, inner), []
         tx.space.user = tx.space.account = ""
@@ -123,7 +121,6 @@ def _store_authors(db: Database, actor: As, events: Sequence[object]) -> list[st
 
 
 ACCESS = Subject(
-    ACCESS_VERSION,
     commands={
         AddPerson: people.add_person,
         DisablePerson: people.disable_person,
@@ -136,7 +133,6 @@ ACCESS = Subject(
     },
 )
 OWNERS = Subject(
-    OWNER_VERSION,
     wraps=[
         after(owners.store_creator, CreateApiToken),
         around(owners.refuse_orphaned_retry, RetryRun),
@@ -144,6 +140,6 @@ OWNERS = Subject(
         around(people.hide_data_by_default, AddPerson, GrantRole),
     ],
 )
-LEAVERS = Subject(OWNER_VERSION, extends={DisablePerson: owners.disable_owner})
+LEAVERS = Subject(extends={DisablePerson: owners.disable_owner})
 #: The last subject of all, because `As` can contain any other command.
-ACTORS = Subject(ACCESS_VERSION, contains={As: apply_as})
+ACTORS = Subject(contains={As: apply_as})

@@ -24,7 +24,6 @@ from grampus.ledger.access import audit, rows
 from grampus.ledger.access.commands import AddPerson
 from grampus.ledger.access.people import add_person, raise_stamp
 from grampus.ledger.access.tokens import end_token, refuse_held, store_token
-from grampus.ledger.apply_versions import ACCESS_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -197,8 +196,6 @@ def log_in_by_provider(tx: RunTransaction, command: LogInByProvider) -> Stored |
 
 def read_password(queries: RunQueries, name: str) -> tuple[str, bytes] | None:
     """Returns the ID of the vault key and the encrypted hash; None if `name` has no password."""
-    if not queries.has_version(ACCESS_VERSION):
-        return None
     sql = "SELECT password_key, password FROM person WHERE name = ? AND password IS NOT NULL"
     row = queries.database.one(sql, (name,))
     return None if row is None else (row[0], row[1])
@@ -237,7 +234,6 @@ _USED_INVITATION = Refusal(
     ENDED, "the invitation has been used, replaced or has expired: ask an admin for a new one"
 )
 LOGINS = Subject(
-    ACCESS_VERSION,
     commands={
         LogIn: log_in,
         UseCode: use_code,

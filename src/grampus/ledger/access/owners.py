@@ -13,7 +13,6 @@ from msgspec import Struct
 from grampus.ledger.access.changes import actor_name
 from grampus.ledger.access.commands import CreateApiToken, DisablePerson
 from grampus.ledger.access.tokens import end_token
-from grampus.ledger.apply_versions import OWNER_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import RetryRun
@@ -81,13 +80,12 @@ def list_owned(queries: RunQueries, user: str, now: int) -> list[OwnedItem]:
     """Returns what a user has started or issued, as far as it still runs or works."""
     db = queries.database
     items = [OwnedItem("job", *row) for row in db.query(_ACTIVE_TRIALS, (user,))]
-    if queries.has_version(OWNER_VERSION):
-        issued = db.query(
-            "SELECT kind, id, label, person FROM api_token WHERE creator = ?1 AND person <> ?1"
-            " AND kind IN ('invitation', 'token') AND ended IS NULL AND expires > ?2"
-            " ORDER BY kind, created, id",
-            (user, now),
-        )
-        items += [OwnedItem(*row) for row in issued]
+    issued = db.query(
+        "SELECT kind, id, label, person FROM api_token WHERE creator = ?1 AND person <> ?1"
+        " AND kind IN ('invitation', 'token') AND ended IS NULL AND expires > ?2"
+        " ORDER BY kind, created, id",
+        (user, now),
+    )
+    items += [OwnedItem(*row) for row in issued]
     hooks = db.query("SELECT name FROM hook WHERE author = ? ORDER BY name", (user,))
     return items + [OwnedItem("webhook", name, name) for (name,) in hooks]

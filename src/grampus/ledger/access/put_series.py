@@ -55,7 +55,7 @@ class PutSeries:
             self.end()
             return None
         tx.space.user, tx.space.account = command.user, account_of(tx, command)
-        answer = HANDLERS[tx.version][Put](tx.space, put)
+        answer = HANDLERS[Put](tx.space, put)
         tx.space.user = tx.space.account = ""
         if isinstance(answer, Refusal):
             self.end()

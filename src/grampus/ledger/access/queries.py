@@ -12,7 +12,7 @@ from grampus.domain.access.roles import Grant, Role
 from grampus.domain.access.table import AccessTable
 from grampus.ledger.access import rows
 from grampus.ledger.access.audit import HOUR_MS, KEEP_AUDIT_MS, KEEP_ENDED_MS
-from grampus.ledger.apply_versions import ACCESS_VERSION, HELD_USER_VERSION
+from grampus.ledger.apply_versions import HELD_USER_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -46,8 +46,6 @@ class AuditRow(Struct, frozen=True):
 
 def read_table(queries: RunQueries) -> AccessTable:
     """Returns all users, grants and tokens."""
-    if not queries.has_version(ACCESS_VERSION):
-        return AccessTable()
     db = queries.database
     with db.transaction():
         sql = "SELECT who, json_group_object(pattern, role) FROM access GROUP BY who ORDER BY who"
@@ -79,7 +77,7 @@ def _read_grants(roles: str) -> tuple[Grant, ...]:
 
 def has_users(queries: RunQueries) -> bool:
     """Returns True once a user was added or a group has got a role."""
-    return queries.has_version(ACCESS_VERSION) and rows.has_users(queries.database)
+    return rows.has_users(queries.database)
 
 
 def hides_data_by_default(queries: RunQueries) -> bool:
@@ -89,8 +87,6 @@ def hides_data_by_default(queries: RunQueries) -> bool:
 
 def list_renewals(queries: RunQueries) -> list[tuple[int, int]]:
     """Returns the revision and the time of each renewal of the node's token, oldest first."""
-    if not queries.has_version(ACCESS_VERSION):
-        return []
     return queries.database.query("SELECT revision, at FROM node_token ORDER BY number")
 
 
@@ -99,8 +95,6 @@ def list_audit(
 ) -> list[AuditRow]:
     """Returns rows of the audit log, newest first. `before` is `id` and `first` of the last row of
     the previous page."""
-    if not queries.has_version(ACCESS_VERSION):
-        return []
     conditions: list[tuple[str, tuple[int | str, ...]]] = [("1", ())]
     if before is not None:
         conditions.append(("(a.first, a.id) < (?, ?)", (before[1], before[0])))
@@ -132,8 +126,6 @@ def list_audit(
 
 def has_forgettable(queries: RunQueries, now: int) -> bool:
     """Returns True if `ForgetAccess` would delete something."""
-    if not queries.has_version(ACCESS_VERSION):
-        return False
     return bool(
         queries.database.value(
             "SELECT EXISTS (SELECT 1 FROM audit WHERE first < ?)"
@@ -156,14 +148,10 @@ def workers_on_machine(queries: RunQueries, machine: str) -> dict[int, str]:
 
 def version_authors(queries: RunQueries, workflow: str, first: int, last: int) -> dict[int, str]:
     """Returns who applied these versions of a workflow, as far as that is known."""
-    if not queries.has_version(ACCESS_VERSION):
-        return {}
     sql = "SELECT version, who FROM version_author WHERE workflow = ? AND version BETWEEN ? AND ?"
     return dict(queries.database.query(sql, (workflow, first, last)))
 
 
 def read_starters(queries: RunQueries, run: str) -> set[str]:
     """Returns the users who have started or retried a run."""
-    if not queries.has_version(ACCESS_VERSION):
-        return set()
     return {user for _, user, _ in rows.run_authors(queries.database, run) if user}

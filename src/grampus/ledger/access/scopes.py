@@ -16,7 +16,7 @@ from grampus.domain.definition.workflow_pattern import best_pattern
 from grampus.ledger.access.owners import find_disabled_owner
 from grampus.ledger.access.rows import actor_grants, has_users
 from grampus.ledger.actor import As
-from grampus.ledger.apply_versions import ACCESS_VERSION, ISOLATION_VERSION, SHARE_VERSION
+from grampus.ledger.apply_versions import SHARE_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import SubmitTrial
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -99,7 +99,7 @@ def keep_scope(handler: Handler, tx: RunTransaction, command: Any) -> object:
             " VALUES (?, ?, ?, ?)",
             (name, version, best_pattern(own, name) or name, tx.actor.user or NODE_USER),
         )
-        if tx.version >= ISOLATION_VERSION and any(g.role is Role.ADMIN for g in grants):
+        if any(g.role is Role.ADMIN for g in grants):
             _place_admins_version(tx.db, name, version)
     return answer
 
@@ -117,8 +117,8 @@ def _place_admins_version(db: Database, name: str, version: int) -> None:
 def inherit_scope(tx: RunTransaction, service: str, version: int) -> None:
     """Gives a new version of a service the scope of the one from which a restart, a rollback or an
     alias has made it. Whoever caused that has not written its code."""
-    if tx.version >= ACCESS_VERSION and has_users(tx.db):
-        kept = "pattern, user, is_trusted" if tx.version >= ISOLATION_VERSION else "pattern, user"
+    if has_users(tx.db):
+        kept = "pattern, user, is_trusted"
         if tx.version >= SHARE_VERSION:
             kept += ", has_all_keys"
         tx.db.execute(

@@ -6,7 +6,6 @@ import msgspec
 
 from grampus.domain.flow.elements import task_index
 from grampus.ledger.airflow.commands import DeclareEnding
-from grampus.ledger.apply_versions import AIRFLOW_VERSION, RERUN_VERSION
 from grampus.ledger.runs.apply.rows.run_rows import read_run, table_of
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
@@ -52,13 +51,12 @@ def declare_ending(tx: RunTransaction, command: DeclareEnding) -> str | Refusal:
         "INSERT OR REPLACE INTO airflow_skip (run, idx, branch, attempt) VALUES (?, ?, ?, ?)",
         [(row.id, graph.index[name], index, attempt) for name in ending.skips],
     )
-    if tx.version >= RERUN_VERSION:
-        reader = graph.label(task_index(index))
-        db.executemany(
-            "INSERT OR IGNORE INTO airflow_input VALUES (?, ?, ?, ?, ?)",
-            [(row.id, reader, each.workflow, each.tick, each.task) for each in ending.inputs],
-        )
+    reader = graph.label(task_index(index))
+    db.executemany(
+        "INSERT OR IGNORE INTO airflow_input VALUES (?, ?, ?, ?, ?)",
+        [(row.id, reader, each.workflow, each.tick, each.task) for each in ending.inputs],
+    )
     return "declared"
 
 
-AIRFLOW = Subject(AIRFLOW_VERSION, commands={DeclareEnding: declare_ending})
+AIRFLOW = Subject(commands={DeclareEnding: declare_ending})

@@ -24,7 +24,6 @@ from grampus.ledger.airflow.accepted_runs import (
 from grampus.ledger.airflow.commands import StartDagRun
 from grampus.ledger.airflow.rules import find_duplicate
 from grampus.ledger.airflow.waits import is_crowded
-from grampus.ledger.apply_versions import ASSET_VERSION, RERUN_VERSION
 from grampus.ledger.runs.airflow_rows import read_ending, read_instances
 from grampus.ledger.runs.airflow_waits import can_hand_over, is_being_stopped, read_wait
 from grampus.ledger.runs.apply.overlap import PUBLISHED
@@ -89,7 +88,7 @@ def read_position(queries: RunQueries, run: str, index: int) -> Position:
     )
     graph = find_dag(queries, run)
     wait = None if graph is None else read_wait(db, graph, run, index)
-    is_able = graph is not None and can_hand_over(db, graph, index)
+    is_able = graph is not None and can_hand_over(graph, index)
     return Position(
         _map_index(index), total or 0, failures + 1, looks, saved, started or 0, bool(is_planned),
         earlier, round - 1 + sum(rounds),
@@ -97,7 +96,7 @@ def read_position(queries: RunQueries, run: str, index: int) -> Position:
         run_number=number, saved_before=saved_before or "", can_hand_over=is_able,
         phase=wait.phase if wait else "", due=wait.hand_over.due if wait else 0,
         is_crowded=is_able and is_crowded(queries, run, index),
-        has_assets=queries.has_version(ASSET_VERSION),
+        has_assets=True,
         triggered=_find_trigger_time(queries, run, related),
     )  # fmt: skip
 
@@ -131,8 +130,6 @@ def _why_killed(queries: RunQueries, run: str, index: int) -> str:
 
 def _related_runs(queries: RunQueries, run: str) -> list[str]:
     """To Airflow, a run and all its reruns and resets are the same run."""
-    if not queries.has_version(RERUN_VERSION):
-        return []
     return [id for (id,) in queries.database.query(_RELATED_RUNS, (run,))]
 
 

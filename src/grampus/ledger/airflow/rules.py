@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from grampus.domain.airflow.last_run import LastRun
 from grampus.ledger.airflow.commands import StartDagRun, TakeOverSchedule
-from grampus.ledger.apply_versions import DAG_RULES_VERSION
 from grampus.ledger.runs.apply.runs import find_repeated
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.dag_schedules import store_last_run
@@ -82,7 +81,6 @@ def take_over_schedule(tx: RunTransaction, command: TakeOverSchedule) -> str | R
 
 
 DAG_RULES = Subject(
-    DAG_RULES_VERSION,
     commands={TakeOverSchedule: take_over_schedule},
     contains={StartDagRun: start_dag_run},
 )

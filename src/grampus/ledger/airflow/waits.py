@@ -7,7 +7,6 @@ import msgspec
 from grampus.domain.airflow.requests import HandOver
 from grampus.domain.airflow.waiting import frees_slots, lasting_waiters
 from grampus.ledger.airflow.commands import HandOverTry
-from grampus.ledger.apply_versions import DEFERRAL_VERSION
 from grampus.ledger.runs.airflow_waits import read_wait
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -75,4 +74,4 @@ def is_crowded(queries: RunQueries, run: str, index: int) -> bool:
     return earlier >= lasting_waiters(*row[2:])
 
 
-AIRFLOW_WAITS = Subject(DEFERRAL_VERSION, commands={HandOverTry: hand_over_try})
+AIRFLOW_WAITS = Subject(commands={HandOverTry: hand_over_try})

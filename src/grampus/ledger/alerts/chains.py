@@ -14,7 +14,6 @@ import msgspec
 
 from grampus.ledger.alerts.commands import ALERT_REQUEST, AfterAlert
 from grampus.ledger.alerts.subjects import BACKFILL, START
-from grampus.ledger.apply_versions import CHAIN_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.events import RunRetried, RunSubmitted
@@ -157,8 +156,6 @@ def find_requesting_chain(queries: RunQueries, run: str | None, now: int) -> Cha
 
     `run` is None if the request does not name its sender, as one of `curl`. Then it is attributed
     to the active run with the longest chain, if there is any."""
-    if not queries.has_version(CHAIN_VERSION):
-        return Chain()
     if run is not None:
         return read_chain(queries.database, run)
     rows = queries.database.query(

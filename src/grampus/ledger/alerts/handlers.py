@@ -21,17 +21,9 @@ from grampus.ledger.alerts.commands import (
     SendTest,
 )
 from grampus.ledger.alerts.run_alerts import raise_alerts
-from grampus.ledger.apply_versions import (
-    ALERT_VERSION,
-    CHAIN_VERSION,
-    GPU_ALERT_VERSION,
-    LABEL_VERSION,
-    TROUBLE_ALERT_VERSION,
-)
 from grampus.ledger.subject import Subject, on_events
 
 ALERTS = Subject(
-    ALERT_VERSION,
     commands={
         AddAlertRule: rules.add_rule,
         RemoveAlertRule: rules.remove_rule,
@@ -45,11 +37,10 @@ ALERTS = Subject(
     },
     wraps=[on_events(raise_alerts)],
 )
-LABELS = Subject(LABEL_VERSION, commands={AddLabeledAlertRule: rules.add_labeled_rule})
-GPUS = Subject(GPU_ALERT_VERSION, commands={ReportBrokenGpus: workers.report_broken_gpus})
-TROUBLE = Subject(TROUBLE_ALERT_VERSION, commands={ReportWorkerTrouble: workers.report_trouble})
+LABELS = Subject(commands={AddLabeledAlertRule: rules.add_labeled_rule})
+GPUS = Subject(commands={ReportBrokenGpus: workers.report_broken_gpus})
+TROUBLE = Subject(commands={ReportWorkerTrouble: workers.report_trouble})
 CHAINS = Subject(
-    CHAIN_VERSION,
     commands={EndPartialTry: notifications.end_partial_try},
     contains={AfterAlert: apply_after_alert},
 )

@@ -25,13 +25,6 @@ from grampus.ledger.alerts.commands import (
 )
 from grampus.ledger.alerts.events import AlertRulesChanged, NotificationChanged
 from grampus.ledger.alerts.raising import UNDELIVERABLE, join_lines, own_rules, write_alert
-from grampus.ledger.apply_versions import (
-    CHAIN_VERSION,
-    HEALTH_VERSION,
-    PARTS_VERSION,
-    RETRY_NOW_VERSION,
-    SUBJECT_VERSION,
-)
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 
@@ -95,7 +88,7 @@ def send_test(tx: RunTransaction, command: SendTest) -> int | Refusal:
 
 
 def _count_open(tx: RunTransaction, channel: str) -> int:
-    whole = "partial = 0" if tx.version >= PARTS_VERSION else "TRUE"
+    whole = "partial = 0"
     count: int = tx.db.value(
         f"SELECT count(*) FROM notification WHERE channel = ? AND ended IS NULL AND {whole}",
         (channel,),
@@ -185,7 +178,7 @@ def end_try(tx: RunTransaction, command: EndTry) -> str | Refusal:
         ),
     )  # fmt: skip
     _emit(tx, command.at, command.notification, channel, state)
-    if state == "sent" and not command.error and tx.version >= PARTS_VERSION:
+    if state == "sent" and not command.error:
         tx.db.execute("UPDATE notification SET parts = '' WHERE id = ?", (command.notification,))
     if state == "undeliverable" and not is_test:
         _tell_others(tx, command, channel)
@@ -217,8 +210,6 @@ def end_partial_try(tx: RunTransaction, command: EndPartialTry) -> str | Refusal
 def reopen_refused(tx: RunTransaction, at: int, channel: str) -> None:
     """Tries the newest notifications again that the receiver has refused for good, after a user has
     changed the connection."""
-    if tx.version < PARTS_VERSION:
-        return
     refused = tx.db.query(
         "SELECT id FROM notification WHERE channel = ? AND state = 'undeliverable' AND test = 0"
         " AND opened > ? ORDER BY id DESC LIMIT ?",
@@ -236,8 +227,6 @@ def reopen_refused(tx: RunTransaction, at: int, channel: str) -> None:
 def retry_now(tx: RunTransaction, at: int, channel: str) -> None:
     """Makes the next tries of a channel due immediately, after a user has repaired the channel. The
     time by which they are brought forward does not count as waiting time of the message."""
-    if tx.version < RETRY_NOW_VERSION:
-        return
     later = tx.db.query(
         "SELECT id, next FROM notification WHERE channel = ? AND ended IS NULL AND next > ?"
         " ORDER BY id",
@@ -259,8 +248,7 @@ def drop_alerts(tx: RunTransaction, command: DropAlerts) -> str:
     )
     tx.db.execute("DELETE FROM notification WHERE ended IS NULL")
     tx.db.execute("UPDATE alert_channel SET waiting = 0, omitted = 0")
-    if tx.version >= HEALTH_VERSION:
-        tx.db.execute("DELETE FROM health_condition")
+    tx.db.execute("DELETE FROM health_condition")
     tx.emit(AlertRulesChanged, at=command.at, keep=False, by=command.by)
     return "dropped"
 
@@ -273,8 +261,7 @@ def _tell_others(tx: RunTransaction, command: EndTry, channel: str) -> None:
         "SELECT count(*) FROM alert WHERE notification = ? AND event <> ?",
         (command.notification, UNDELIVERABLE),
     )
-    has_chains = tx.version >= CHAIN_VERSION
-    chain = chain_of_notification(tx.db, command.notification) if has_chains else ""
+    chain = chain_of_notification(tx.db, command.notification)
     for other in _find_others(tx, command.notification, channel) if ours else ():
         text = f"{channel} cannot be reached: {join_lines(command.error)}"
         write_alert(tx, command.at, other, UNDELIVERABLE, text=text, chain=chain)
@@ -286,10 +273,9 @@ def _find_others(tx: RunTransaction, notification: int, channel: str) -> list[st
     other channels are about. So the definitions of workflows without alerts are not read."""
     rules = tx.db.query("SELECT DISTINCT channel FROM alert_rule ORDER BY channel")
     found = {name for (name,) in rules}
-    if tx.version >= SUBJECT_VERSION:
-        workflows = tx.db.query(_WORKFLOWS, (notification, MAX_ASKED))
-        for (workflow,) in list(workflows):
-            found |= {notify.to for notify in own_rules(tx, workflow)}
+    workflows = tx.db.query(_WORKFLOWS, (notification, MAX_ASKED))
+    for (workflow,) in list(workflows):
+        found |= {notify.to for notify in own_rules(tx, workflow)}
     return sorted(found - {channel})
 
 

@@ -30,12 +30,6 @@ from grampus.ledger.alerts.views import (
     RuleView,
     WaitingChannel,
 )
-from grampus.ledger.apply_versions import (
-    ALERT_VERSION,
-    LABEL_VERSION,
-    PARTS_VERSION,
-    SUBJECT_VERSION,
-)
 from grampus.ledger.labels.rows import read_labels, split_labels
 from grampus.ledger.runs.former_names import names_with_runs
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -48,7 +42,7 @@ NEWEST = 10
 TROUBLED_TRIES = 3
 _NOTIFICATION = """
 SELECT id, channel, state, try, epoch, next, waited, repeated, error, alerts, test, opened, ended,
-    {} FROM notification
+    parts FROM notification
 """
 _PARTS = msgspec.json.Decoder(tuple[Part, ...])
 
@@ -74,9 +68,7 @@ GROUP BY n.id, a.workflow, a.event ORDER BY n.id
 
 
 def list_rules(queries: RunQueries) -> list[RuleView]:
-    if not queries.has_version(ALERT_VERSION):
-        return []
-    labels = label_columns(queries.has_version(LABEL_VERSION))
+    labels = label_columns()
     rows = queries.database.query(
         f"SELECT id, events, scope, channel, author, created, {labels} FROM alert_rule ORDER BY id"
     )
@@ -88,8 +80,6 @@ def list_rules(queries: RunQueries) -> list[RuleView]:
 
 def list_mutes(queries: RunQueries, now: int) -> list[MuteView]:
     """Returns the scopes that are muted at the time `now`."""
-    if not queries.has_version(ALERT_VERSION):
-        return []
     rows = queries.database.query(
         "SELECT scope, until, author FROM alert_mute WHERE until > ? ORDER BY scope", (now,)
     )
@@ -98,10 +88,8 @@ def list_mutes(queries: RunQueries, now: int) -> list[MuteView]:
 
 def list_waiting(queries: RunQueries) -> tuple[list[WaitingChannel], list[NotificationView]]:
     """Returns the channels with waiting alerts, and all notifications that have not ended."""
-    if not queries.has_version(ALERT_VERSION):
-        return [], []
     db = queries.database
-    whole = "partial = 0" if queries.has_version(PARTS_VERSION) else "TRUE"
+    whole = "partial = 0"
     with db.transaction():
         channels = db.query(
             "SELECT c.name, (SELECT max(revision) FROM alert WHERE channel = c.name"
@@ -160,12 +148,10 @@ def list_notifications(
     visible: Visible = ALL_NAMES,
 ) -> list[tuple[NotificationView, str]]:
     """Returns notifications with their titles, newest first, beginning before the id `before`."""
-    if not queries.has_version(ALERT_VERSION):
-        return []
     below = 2**62 if before is None else before
     condition = "channel = ? AND id < ?" if channel else "id < ?"
     rows = queries.database.query(
-        f"{_select(queries)} WHERE {condition}{_only(visible)} ORDER BY id DESC LIMIT ?",
+        f"{_NOTIFICATION} WHERE {condition}{_only(visible)} ORDER BY id DESC LIMIT ?",
         (channel, below, limit) if channel else (below, limit),
     )
     found = [_notification(row) for row in rows]
@@ -175,7 +161,7 @@ def list_notifications(
 def _read_title(queries: RunQueries, view: NotificationView) -> str:
     if view.alerts <= MAX_READ_FOR_TITLE:
         return title_of(view, _read_alerts(queries, view.id, MAX_READ_FOR_TITLE))
-    subject = "subject" if queries.has_version(SUBJECT_VERSION) else "''"
+    subject = "subject"
     rows = queries.database.query(
         "SELECT event, workflow, count(*), max(revision), iif(min(run) = max(run), min(run), ''),"
         f" min({subject} IN (?, ?)) FROM alert WHERE notification = ? GROUP BY event, workflow"
@@ -194,11 +180,9 @@ def read_notification(
     queries: RunQueries, id: int, limit: int, visible: Visible = ALL_NAMES
 ) -> tuple[NotificationView, list[AlertView]] | None:
     """Returns a notification with its first alerts, or None."""
-    if not queries.has_version(ALERT_VERSION):
-        return None
     db = queries.database
     with db.transaction():
-        row = db.one(f"{_select(queries)} WHERE id = ?{_only(visible)}", (id,))
+        row = db.one(f"{_NOTIFICATION} WHERE id = ?{_only(visible)}", (id,))
         if row is None:
             return None
         return _notification(row), _read_alerts(queries, id, limit)
@@ -208,7 +192,7 @@ def _read_alerts(
     queries: RunQueries, notification: int, limit: int, first: int = 0
 ) -> list[AlertView]:
     """Returns the alerts of a notification from the revision `first` on."""
-    subject = "a.subject" if queries.has_version(SUBJECT_VERSION) else "''"
+    subject = "a.subject"
     rows = queries.database.query(
         "SELECT a.revision, a.event, a.workflow, a.run, a.task, a.text, a.at, a.duration,"
         f" a.event = 'failed' AND f.workflow IS NULL AND {subject} IN ('', ?) AND EXISTS"
@@ -217,7 +201,7 @@ def _read_alerts(
         " WHERE a.notification = ? AND a.revision >= ? ORDER BY a.revision LIMIT ?",
         (SERVICE, notification, first, limit),
     )
-    names = {row[2] for row in rows} if queries.has_version(LABEL_VERSION) else ()
+    names = {row[2] for row in rows}
     owners = {name: read_labels(queries.database, name).owners for name in names}
     views = []
     for row in rows:
@@ -253,8 +237,6 @@ def _is_resolved(queries: RunQueries, subject: str) -> bool:
 def count_waiting(queries: RunQueries, visible: Visible = ALL_NAMES) -> list[tuple[str, int]]:
     """Returns the channels with alerts that wait for a notification, and the number of those
     alerts."""
-    if not queries.has_version(ALERT_VERSION):
-        return []
     sql = "SELECT name, waiting + omitted FROM alert_channel WHERE waiting > 0 ORDER BY name"
     if not visible.is_all:
         sql = (
@@ -284,8 +266,6 @@ def _is_visible_channel(visible: Visible) -> str:
 def list_silent_workers(queries: RunQueries) -> list[tuple[int, int]]:
     """Returns the unreachable workers about which a rule requests an alert that was not raised yet,
     as pairs of session and registration."""
-    if not queries.has_version(ALERT_VERSION):
-        return []
     db = queries.database
     if not any("worker" in rule.events for rule in list_rules(queries)):
         return []
@@ -301,8 +281,6 @@ def list_troubled(queries: RunQueries) -> list[tuple[str, str]]:
     """Returns the unreachable channels, each with its newest error. A channel is unreachable if
     several tries have failed, or if its newest message is undeliverable or has arrived only in
     part, until a message arrives whole."""
-    if not queries.has_version(ALERT_VERSION):
-        return []
     db = queries.database
     found: dict[str, str] = {}
     for (channel,) in db.query("SELECT name FROM alert_channel ORDER BY name"):
@@ -316,10 +294,6 @@ def list_troubled(queries: RunQueries) -> list[tuple[str, str]]:
         if row is not None and (row[0] in ("undeliverable", "sent") or row[1] >= TROUBLED_TRIES):
             found[channel] = row[2]
     return list(found.items())
-
-
-def _select(queries: RunQueries) -> str:
-    return _NOTIFICATION.format("parts" if queries.has_version(PARTS_VERSION) else "NULL")
 
 
 def _notification(row: tuple[Any, ...]) -> NotificationView:

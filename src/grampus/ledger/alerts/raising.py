@@ -14,7 +14,6 @@ from grampus.ledger.alerts.chains import chain_of_alert, is_started_by_alert
 from grampus.ledger.alerts.commands import RUN_CHANNEL, RuleEvent
 from grampus.ledger.alerts.events import AlertRaised
 from grampus.ledger.alerts.rules import label_columns
-from grampus.ledger.apply_versions import CHAIN_VERSION, FLOW_VERSION, LABEL_VERSION
 from grampus.ledger.labels.rows import read_labels, split_labels
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph
@@ -62,7 +61,7 @@ def find_channels(
     on the outcome, and the rules apply to the other run. Before apply version 8, the channels that
     start runs are left out here for a run that an alert has started; since then `write_alert`
     records that."""
-    labels = label_columns(tx.version >= LABEL_VERSION)
+    labels = label_columns()
     rules = tx.db.query(f"SELECT events, scope, channel, {labels} FROM alert_rule ORDER BY id")
     if rules and kind in _ENDS and _is_sub_run(tx, run):
         rules = []
@@ -76,9 +75,6 @@ def find_channels(
     for notify in own_rules(tx, workflow):
         if kind in notify.on:
             found[notify.to] = None
-    starts_runs = any(channel.startswith(RUN_CHANNEL) for channel in found)
-    if starts_runs and tx.version < CHAIN_VERSION and is_started_by_alert(tx, run):
-        found = {name: None for name in found if not name.startswith(RUN_CHANNEL)}
     return list(found) if found and not is_muted(tx, at, workflow) else []
 
 
@@ -99,7 +95,7 @@ def own_rules(tx: RunTransaction, workflow: str) -> Sequence[Notify]:
 
 
 def _is_sub_run(tx: RunTransaction, run: str) -> bool:
-    return tx.version >= FLOW_VERSION and (
+    return (
         tx.db.one("SELECT 1 FROM origin o JOIN run r ON r.id = o.owner WHERE o.run = ?", (run,))
         is not None
     )
@@ -127,11 +123,10 @@ def write_alert(
     """Writes one alert. If too many are waiting already, it is only counted. Before apply version
     6, `subject` is not stored. `chain` is for an alert that reports no run, see `chains`."""
     stop = ""
-    if tx.version >= CHAIN_VERSION:
-        chain = chain or chain_of_alert(tx.db, run, subject)
-        if channel.startswith(RUN_CHANNEL):
-            is_own = is_started_by_alert(tx, run)
-            stop = loops.OWN_ALERT if is_own else loops.describe_loop(chain, workflow or event)
+    chain = chain or chain_of_alert(tx.db, run, subject)
+    if channel.startswith(RUN_CHANNEL):
+        is_own = is_started_by_alert(tx, run)
+        stop = loops.OWN_ALERT if is_own else loops.describe_loop(chain, workflow or event)
     revision = tx.emit(AlertRaised, at=at, keep=False, channel=channel, event=event).revision
     notification, count = loops.record_stop(tx, at, channel, stop) if stop else (None, 0)
     is_stored = count <= loops.MAX_KEPT if stop else _count_waiting(tx, channel)

@@ -9,7 +9,6 @@ from grampus.ledger.alerts.commands import (
     RemoveAlertRule,
 )
 from grampus.ledger.alerts.events import AlertRulesChanged
-from grampus.ledger.apply_versions import LABEL_VERSION
 from grampus.ledger.labels.rows import join_labels
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
@@ -27,16 +26,16 @@ def add_labeled_rule(tx: RunTransaction, command: AddLabeledAlertRule) -> int | 
     return _add(tx, command.rule, join_labels(command.tags), join_labels(command.owners))
 
 
-def label_columns(has_labels: bool) -> str:
+def label_columns() -> str:
     """Returns the SQL for the tags and owners of a rule, also for a ledger without them."""
-    return "tags, owners" if has_labels else "'', ''"
+    return "tags, owners"
 
 
 def _add(tx: RunTransaction, command: AddAlertRule, tags: str, owners: str) -> int | Refusal:
     events = ",".join(sorted(set(command.events)))
     known: int | None = tx.db.value(
         "SELECT id FROM alert_rule WHERE events = ? AND scope = ? AND channel = ?"
-        f" AND ({label_columns(tx.version >= LABEL_VERSION)}) = (?, ?)",
+        f" AND ({label_columns()}) = (?, ?)",
         (events, command.scope, command.channel, tags, owners),
     )
     if known is not None:

@@ -33,12 +33,6 @@ from grampus.ledger.alerts.service_alerts import (
 )
 from grampus.ledger.alerts.start_alerts import report_start
 from grampus.ledger.alerts.subjects import BACKFILL, find_subject
-from grampus.ledger.apply_versions import (
-    CHAIN_VERSION,
-    DATE_VERSION,
-    SUBJECT_VERSION,
-    WARNING_VERSION,
-)
 from grampus.ledger.runs.apply.leases import NO_LEADER
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.warden_losses import FREE_LOSS
@@ -57,14 +51,12 @@ from grampus.ledger.runs.former_names import PRESENT_NAME
 from grampus.ledger.succeeded_ticks.forgetting import is_hidden
 from grampus.ledger.topics.events import TopicEventTaken
 
-_RUN = """
+_RUN = f"""
 SELECT run.workflow, run.version, ended - started, w.name, w.version,
-    (SELECT since FROM failing WHERE workflow = w.name), EXISTS (SELECT 1 FROM alert_rule), {}
-FROM run JOIN workflow w ON w.name = {} WHERE id = ?
+    (SELECT since FROM failing WHERE workflow = w.name), EXISTS (SELECT 1 FROM alert_rule),
+    (SELECT owner FROM origin WHERE origin.run = run.id)
+FROM run JOIN workflow w ON w.name = {PRESENT_NAME} WHERE id = ?
 """
-_OWNER = "(SELECT owner FROM origin WHERE origin.run = run.id)"
-_RUN_4, _RUN_6 = _RUN.format("''", "run.workflow"), _RUN.format(_OWNER, "run.workflow")
-_RUN_12 = _RUN.format(_OWNER, PRESENT_NAME)
 
 
 class _Run(NamedTuple):
@@ -84,9 +76,7 @@ class _Run(NamedTuple):
 
 
 def raise_alerts(tx: RunTransaction, events: Sequence[object]) -> None:
-    has_subjects = tx.version >= SUBJECT_VERSION
-    if tx.version >= CHAIN_VERSION:
-        pass_on(tx, events)
+    pass_on(tx, events)
     for event in events:
         kind = type(event)
         if kind is RunFinished:
@@ -101,16 +91,15 @@ def raise_alerts(tx: RunTransaction, events: Sequence[object]) -> None:
             if event.state == TaskState.RETRYING and not event.again and event.not_yet is not True:
                 if event.endpoint is UNSET:
                     _report_first(tx, event, "retry", event.reason)
-                elif has_subjects:
+                else:
                     report_crash(tx, event)
         elif kind is WorkflowDeleted:
             assert isinstance(event, WorkflowDeleted)
             # A new workflow with the same name starts without failures.
             if not is_hidden(tx, event.workflow):
                 tx.db.execute("DELETE FROM failing WHERE workflow = ?", (event.workflow,))
-            if has_subjects:
-                forget_service(tx, event.workflow)
-        elif has_subjects and kind in _REPORTS:
+            forget_service(tx, event.workflow)
+        elif kind in _REPORTS:
             _REPORTS[kind](tx, event)
 
 
@@ -125,8 +114,7 @@ _REPORTS: dict[type[Any], Callable[[RunTransaction, Any], None]] = {
 
 def _read_run(tx: RunTransaction, run: str) -> _Run | None:
     """Reads a run; None if it was deleted or has endpoints."""
-    earlier = _RUN_6 if tx.version >= SUBJECT_VERSION else _RUN_4
-    row = tx.db.one(_RUN_12 if tx.version >= DATE_VERSION else earlier, (run,))
+    row = tx.db.one(_RUN, (run,))
     if row is None:
         return None
     found = _Run._make((*row[:-1], find_subject(tx, row[-1])))
@@ -158,8 +146,6 @@ def _is_first(tx: RunTransaction, event: AttemptFinished | TaskReady, kind: Aler
         # A loss that is not counted is reported like a first one.
         is_free = getattr(event, "error", "").endswith((NO_LEADER, FREE_LOSS))
         return bool(count == 1 or (not count and is_free))
-    if tx.version < SUBJECT_VERSION:
-        return False
     told = "told_lost" if kind == "lost" else "told_retry"
     changed = tx.db.one(
         f"UPDATE map SET {told} = 1 WHERE run = ? AND idx = ? AND {told} = 0 RETURNING 1",
@@ -186,8 +172,7 @@ def _is_first_of_gang(tx: RunTransaction, event: AttemptFinished) -> bool | None
 def _report_end(tx: RunTransaction, event: RunFinished) -> None:
     run = None if event.state == RunState.CANCELLED else _read_run(tx, event.run)
     if run is None:
-        if tx.version >= SUBJECT_VERSION:
-            report_answer(tx, event)
+        report_answer(tx, event)
         return
     if run.subject.startswith(BACKFILL):
         if event.state == RunState.SUCCEEDED:
@@ -202,7 +187,7 @@ def _report_end(tx: RunTransaction, event: RunFinished) -> None:
 def _report_failure(tx: RunTransaction, event: RunFinished, run: _Run) -> None:
     # While a workflow is muted, its failure is not recorded, so that there is no alert about the
     # recovery from a failure that was never reported.
-    is_silent = tx.version >= SUBJECT_VERSION and is_muted(tx, event.at, run.name)
+    is_silent = is_muted(tx, event.at, run.name)
     if not run.subject and not is_silent:
         tx.db.execute(
             "INSERT OR IGNORE INTO failing (workflow, run, since) VALUES (?, ?, ?)",
@@ -244,8 +229,7 @@ def _report_success(tx: RunTransaction, event: RunFinished, run: _Run) -> None:
                 tx, event.at, channel, "succeeded", workflow=run.name, run=event.run, text="",
                 duration=run.duration, subject=run.subject,
             )  # fmt: skip
-    if tx.version >= WARNING_VERSION:
-        _report_warnings(tx, event, run)
+    _report_warnings(tx, event, run)
 
 
 def _report_recovery(tx: RunTransaction, event: RunFinished, run: _Run) -> list[str]:
@@ -253,11 +237,8 @@ def _report_recovery(tx: RunTransaction, event: RunFinished, run: _Run) -> list[
     if run.failing_since is None:
         return []
     is_over = not run.subject
-    if tx.version >= DATE_VERSION:
-        newest = read_recorded(tx.db, run.name)
-        is_over = (
-            newest is not None and not newest.has_failed and (is_over or newest.run == event.run)
-        )
+    newest = read_recorded(tx.db, run.name)
+    is_over = newest is not None and not newest.has_failed and (is_over or newest.run == event.run)
     if not is_over:
         return []
     tx.db.execute("DELETE FROM failing WHERE workflow = ?", (run.name,))

@@ -18,7 +18,7 @@ from __future__ import annotations
 from grampus.domain.service import WARNED, revision_text
 from grampus.ledger.alerts.raising import MAX_TEXT, is_muted, raise_alert
 from grampus.ledger.alerts.subjects import SERVICE, UPDATE
-from grampus.ledger.apply_versions import ERRORS_VERSION, EXPOSURE_VERSION
+from grampus.ledger.apply_versions import EXPOSURE_VERSION
 from grampus.ledger.runs.apply.endpoints import STEADY_MS
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import EndpointChanged, RunFinished, ServiceChanged, TaskReady
@@ -30,8 +30,6 @@ MAX_CRASHES = 3
 MAX_DOUBLED = 6
 #: Changes of a service after which earlier failures say nothing about its replicas.
 _RENEWALS = ("applied", "restarted", "rolled-back")
-#: The apply version since which alerts name the revisions of a service with their models.
-NAMES_MODELS = 8
 _FAILING = """
 SELECT s.name, f.since FROM run r JOIN service s ON s.name = r.workflow
 JOIN failing f ON f.workflow = s.name WHERE r.id = ?
@@ -113,9 +111,7 @@ def _report_recovery(tx: RunTransaction, at: int, service: str, since: int, run:
 
 
 def _has_errors(tx: RunTransaction, service: str) -> bool:
-    return tx.version >= ERRORS_VERSION and bool(
-        tx.db.value("SELECT errors FROM service WHERE name = ?", (service,))
-    )
+    return bool(tx.db.value("SELECT errors FROM service WHERE name = ?", (service,)))
 
 
 def _report_requests(tx: RunTransaction, event: ServiceChanged) -> None:
@@ -156,7 +152,7 @@ def report_change(tx: RunTransaction, event: ServiceChanged) -> None:
     text = f"version {event.version} was rejected, and version {live} stays: {event.reason}"
     if tx.version >= EXPOSURE_VERSION and live in (0, event.version):
         text = f"it was stopped: {event.reason}"
-    elif tx.version >= NAMES_MODELS:
+    else:
         new, old = (_revision(tx, event.service, each) for each in (event.version, live))
         text = f"{new} was rejected, and {old} stays: {event.reason}"
     raise_alert(tx, event.at, "failed", workflow=event.service, text=text, subject=UPDATE)

@@ -11,7 +11,6 @@ from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.alerts.commands import RUN_CHANNEL
 from grampus.ledger.alerts.raising import find_channels, write_alert
 from grampus.ledger.alerts.subjects import START
-from grampus.ledger.apply_versions import KEPT_EVENT_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import TickDone
 from grampus.ledger.topics.events import TopicEventTaken
@@ -33,7 +32,7 @@ def report_start(tx: RunTransaction, event: TickDone | TopicEventTaken) -> None:
         )
         text = f"event {event.event} of {topic}: {reason}"
         sql = "SELECT 1 FROM event_start WHERE schedule = ? AND event = ? AND stage = 'kept'"
-        if tx.version >= KEPT_EVENT_VERSION and tx.db.one(sql, (schedule, event.event)):
+        if tx.db.one(sql, (schedule, event.event)):
             text += f". After the fix, run: grampus schedule replay {schedule}"
     workflow = workflow_of(schedule)
     for channel in find_channels(tx, event.at, "failed", workflow):

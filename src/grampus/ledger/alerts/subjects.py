@@ -8,7 +8,6 @@ that belongs to a task of another run is only reported by `notify` of its own wo
 from __future__ import annotations
 
 from grampus.ids import BACKFILL_PREFIX
-from grampus.ledger.apply_versions import SUBJECT_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
 SUB_RUN, SERVICE = "sub-run", "service"
@@ -42,7 +41,5 @@ def find_subject(tx: RunTransaction, owner: str | None) -> str:
 
 def is_of_backfill(tx: RunTransaction, run: str) -> bool:
     """Returns True for a run of a backfill, and for the runs that such a run has started."""
-    if tx.version < SUBJECT_VERSION:
-        return False
     owner = tx.db.value("SELECT owner FROM origin WHERE run = ?", (run,))
     return find_subject(tx, owner).startswith(BACKFILL)

@@ -11,7 +11,6 @@ from grampus.domain.templates.template import references_in
 from grampus.domain.workflow import Approve
 from grampus.ledger.alerts.raising import write_alert
 from grampus.ledger.alerts.titles import APPROVAL
-from grampus.ledger.apply_versions import APPROVAL_VERSION
 from grampus.ledger.approvals.commands import AnswerTask
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.flow import BY_RULE, Flow
@@ -139,7 +138,6 @@ def _describe_shown(graph: Graph, name: str, succeeded: set[int]) -> str:
 
 
 APPROVALS = Subject(
-    APPROVAL_VERSION,
     commands={AnswerTask: answer_task},
     wraps=[on_events(send_questions, DecideTasks), around(refuse_bypass, SetTask, CancelTask)],
 )

@@ -13,7 +13,6 @@ from grampus.domain.schedules.following import period_of
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.workflow import Approve
 from grampus.ledger.access.rows import run_authors
-from grampus.ledger.apply_versions import APPROVAL_VERSION
 from grampus.ledger.approvals.handlers import refuse_closed
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.events import TaskWork
@@ -54,8 +53,6 @@ def list_questions(
     with_sub_runs: bool = False,
 ) -> list[QuestionView]:
     """Returns the open questions that the caller may see, oldest first."""
-    if not queries.has_version(APPROVAL_VERSION):
-        return []
     db, found = queries.database, list[QuestionView]()
     is_one = run and not with_sub_runs
     only, values = ("AND w.run = ?", (run,)) if is_one else ("", ())

@@ -14,7 +14,6 @@ from grampus.domain.airflow.assets import AssetEvent, prefix_of
 from grampus.domain.flow.elements import element_number
 from grampus.domain.run import AttemptState
 from grampus.ledger.airflow.commands import TakeOverSchedule
-from grampus.ledger.apply_versions import ASSET_VERSION
 from grampus.ledger.assets.commands import OfferAssetEvents, PostAssetEvent
 from grampus.ledger.assets.consumers import forget_consumed, record_uses, start_if_due
 from grampus.ledger.assets.publishing import publish
@@ -124,7 +123,6 @@ def forget_asset_events(tx: RunTransaction, command: Retain, answer: object) -> 
 
 
 ASSETS = Subject(
-    ASSET_VERSION,
     commands={OfferAssetEvents: offer_events, PostAssetEvent: post_event},
     wraps=[
         on_events(observe_for_assets),
@@ -133,4 +131,4 @@ ASSETS = Subject(
         after(forget_asset_events, Retain),
     ],
 )
-ASSETS_OF_TAKEOVER = Subject(ASSET_VERSION, extends={TakeOverSchedule: take_over_consumer})
+ASSETS_OF_TAKEOVER = Subject(extends={TakeOverSchedule: take_over_consumer})

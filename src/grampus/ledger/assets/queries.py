@@ -20,7 +20,6 @@ from grampus.domain.airflow.requests import ReadAssetEvents, ReadConsumed
 from grampus.domain.schedules.words import describe_assets
 from grampus.domain.workflow import Asset, Workflow
 from grampus.errors import TooLarge
-from grampus.ledger.apply_versions import ASSET_VERSION
 from grampus.ledger.assets.rows import WAITING, decode_event, is_paused, read_delivered, read_unmet
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import TickView
@@ -39,8 +38,6 @@ def list_assets(
     queries: RunQueries, visible: Visible, prefix: str | None = None
 ) -> list[KnownAsset]:
     """Returns the assets that visible DAGs define. A producer's definition comes first."""
-    if not queries.has_version(ASSET_VERSION):
-        return []
     defined: dict[tuple[str, str], Asset] = {}
     uses: dict[tuple[str, str], list[tuple[str, str]]] = {}
     for space, key, workflow, role, data in queries.database.query(
@@ -94,15 +91,13 @@ def _named_assets(workflow: Workflow, deployed: int) -> Iterator[tuple[Asset, As
 
 
 def read_consumed(queries: RunQueries, asked: ReadConsumed) -> list[AssetEvent]:
-    if not (asked.run_id and queries.has_version(ASSET_VERSION)):
+    if not asked.run_id:
         return []
     return read_delivered(queries.database, asked.workflow, asked.run_id)
 
 
 def read_history(queries: RunQueries, asked: ReadAssetEvents, visible: Visible) -> list[AssetEvent]:
     """Raises TooLarge."""
-    if not queries.has_version(ASSET_VERSION):
-        return []
     db, uri = queries.database, "?2 IS NULL" if asked.uri is None else "uri = ?2"
     sql = (
         f"SELECT data FROM asset_event WHERE prefix = ?1 AND {uri}"

@@ -8,11 +8,6 @@ from __future__ import annotations
 
 from grampus.domain.run import RunState
 from grampus.domain.scalars.stored_reason import storable_reason
-from grampus.ledger.apply_versions import (
-    ACCESS_VERSION,
-    REPAIRED_TICK_VERSION,
-    SUBJECT_VERSION,
-)
 from grampus.ledger.backfills.commands import (
     FireBackfill,
     StartBackfill,
@@ -252,7 +247,7 @@ def fire_backfill(tx: RunTransaction, command: FireBackfill) -> str | Refusal:
         )
     # A new run is counted only after this command, and that settles the backfill. If this command
     # settled it, the backfill would seem to have ended with its last tick.
-    if answer != "run" or tx.version < SUBJECT_VERSION:
+    if answer != "run":
         settle(tx, command.at, row.id)
     return answer
 
@@ -278,7 +273,7 @@ def _run_again(tx: RunTransaction, command: FireBackfill, row: BackfillRow) -> s
     )
     if state not in (FAILED, CANCELLED):
         return "passed"  # a user has retried the run
-    if tx.version >= REPAIRED_TICK_VERSION and (other := _successor(tx, row, tick, run)):
+    if other := _successor(tx, row, tick, run):
         # Running the backfill's older version would overwrite that run's results.
         set_tick(tx, row.id, tick, other, SUCCEEDED)
         return "passed"
@@ -360,7 +355,7 @@ def _create(
             " SELECT ?, tz, start, schedule FROM run_window WHERE run = ?",
             (run, part.source),
         )
-    if replaced and tx.version >= ACCESS_VERSION:
+    if replaced:
         tx.db.execute(
             "INSERT INTO run_author (run, who, user, sender)"
             " SELECT ?, who, user, sender FROM run_author WHERE run = ?",

@@ -21,7 +21,6 @@ from grampus.domain.schedules.schedule import is_time_zone, ticks_between, time_
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.domain.schedules.window import tick_sources
 from grampus.domain.workflow import Schedule
-from grampus.ledger.apply_versions import BACKFILL_VERSION
 from grampus.ledger.backfills.selection import BAD, DONE, LIVE
 from grampus.ledger.backfills.ticks import tick_results
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -66,7 +65,7 @@ def read_calendar(
 ) -> list[CalendarDay]:
     """Returns these consecutive days of the schedule with the full name `name`. `causes` has its
     outdated ticks."""
-    if not dates or not queries.has_version(BACKFILL_VERSION):
+    if not dates:
         return []
     db, zone, workflow = queries.database, zone_of(schedule), workflow_of(name)
     midnights = [

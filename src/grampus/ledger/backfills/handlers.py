@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import BACKFILL_VERSION, RERUN_VERSION, REVERSE_VERSION
 from grampus.ledger.backfills import apply
 from grampus.ledger.backfills.commands import (
     FireBackfill,
@@ -51,7 +50,6 @@ def forget_oldest(tx: RunTransaction, command: Retain, answer: object) -> None:
 
 
 BACKFILLS = Subject(
-    BACKFILL_VERSION,
     commands={
         StartBackfill: apply.start_backfill,
         SteerBackfill: apply.steer_backfill,
@@ -59,5 +57,5 @@ BACKFILLS = Subject(
     },
     wraps=[around(refuse_unfinished, DeleteWorkflow), after(forget_oldest, Retain)],
 )
-REVERSE = Subject(REVERSE_VERSION, commands={StartReverseBackfill: apply.start_backfill})
-REPAIRS = Subject(RERUN_VERSION, commands={StartRepair: apply.start_backfill})
+REVERSE = Subject(commands={StartReverseBackfill: apply.start_backfill})
+REPAIRS = Subject(commands={StartRepair: apply.start_backfill})

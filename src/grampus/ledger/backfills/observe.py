@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.run import RunState
-from grampus.ledger.apply_versions import SUCCEEDED_TICKS_VERSION
 from grampus.ledger.backfills.rows import CANCELLED, FAILED, OPEN, SUCCEEDED, set_tick, settle
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import RunFinished, RunRetried, RunSubmitted
@@ -36,4 +35,4 @@ def record_succeeded_ticks(tx: RunTransaction, events: list[object]) -> None:
     record_ticks(tx, events, follow_run)
 
 
-SUCCEEDED_TICKS = Subject(SUCCEEDED_TICKS_VERSION, wraps=[on_events(record_succeeded_ticks)])
+SUCCEEDED_TICKS = Subject(wraps=[on_events(record_succeeded_ticks)])

@@ -14,7 +14,6 @@ from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.schedules.schedule_names import find_schedule, schedule_of, time_zone_of
 from grampus.domain.schedules.window import TickSource, tick_sources
 from grampus.domain.workflow import Param, Schedule
-from grampus.ledger.apply_versions import BACKFILL_VERSION, RERUN_VERSION, REVERSE_VERSION
 from grampus.ledger.backfills.follower_inputs import read_inputs
 from grampus.ledger.backfills.rows import CANCELLED, PAUSED, RUNNING
 from grampus.ledger.backfills.ticks import tick_results
@@ -102,8 +101,6 @@ def list_backfills(
     visible: Visible = ALL_NAMES,
 ) -> list[BackfillView]:
     """Returns backfills with a lower `seq` than `before`, the newest first."""
-    if not queries.has_version(BACKFILL_VERSION):
-        return []
     with queries.database.transaction():
         rows = queries.database.query(
             f"SELECT {_COLUMNS} FROM backfill WHERE seq < ?1 AND (?2 IS NULL OR workflow = ?2)"
@@ -117,8 +114,6 @@ def find_backfills(
     queries: RunQueries, id: str, visible: Visible = ALL_NAMES
 ) -> list[BackfillView]:
     """Returns the backfills whose id begins with `id`, at most two; the newest one for `last`."""
-    if not queries.has_version(BACKFILL_VERSION):
-        return []
     if id == "last":
         return list_backfills(queries, 1, visible=visible)
     with queries.database.transaction():
@@ -132,8 +127,6 @@ def find_backfills(
 
 def running_backfills(queries: RunQueries) -> list[str]:
     """Returns the ids of the backfills that may start a run now, the oldest first."""
-    if not queries.has_version(BACKFILL_VERSION):
-        return []
     found = queries.database.query(
         "SELECT id FROM backfill WHERE ended IS NULL AND state = 'RUNNING'"
         " AND (next_tick IS NOT NULL OR again IS NOT NULL) ORDER BY seq"
@@ -170,8 +163,6 @@ def caused_by(queries: RunQueries, backfill: BackfillView) -> list[tuple[str, st
 def read_results(queries: RunQueries, schedule: str, first: int, last: int) -> dict[int, int]:
     """Returns the outcomes of the ticks of a schedule from `first` to `last`, as numbers of
     `selection`."""
-    if not queries.has_version(BACKFILL_VERSION):
-        return {}
     return tick_results(queries.database, schedule, first, last)
 
 
@@ -192,15 +183,11 @@ def _view(queries: RunQueries, row: tuple[Any, ...]) -> BackfillView:
     values = dict(zip(_COLUMNS.split(", "), row, strict=True))
     by, failures = values.pop("changed_by"), values.pop("failures")
     values["params"] = msgspec.json.decode(values["params"])
-    if queries.has_version(REVERSE_VERSION):
-        sql = "SELECT reverse FROM backfill WHERE id = ?"
-        values["reverse"] = bool(queries.database.value(sql, (values["id"],)))
-    if queries.has_version(RERUN_VERSION):
-        sql = "SELECT tasks, without_run, dependents, cause FROM backfill WHERE id = ?"
-        tasks, without_run, dependents, cause = queries.database.one(sql, (values["id"],))
-        values.update(
-            tasks=tasks, without_run=without_run, dependents=bool(dependents), cause=cause
-        )
+    sql = "SELECT reverse FROM backfill WHERE id = ?"
+    values["reverse"] = bool(queries.database.value(sql, (values["id"],)))
+    sql = "SELECT tasks, without_run, dependents, cause FROM backfill WHERE id = ?"
+    tasks, without_run, dependents, cause = queries.database.one(sql, (values["id"],))
+    values.update(tasks=tasks, without_run=without_run, dependents=bool(dependents), cause=cause)
     view = BackfillView(**values, reason="", tz=_time_zone(queries, values))
     reason, tick = "", view.next_tick if view.again is None else view.again
     if view.state == CANCELLED:

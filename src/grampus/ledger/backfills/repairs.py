@@ -15,7 +15,7 @@ from grampus.ledger.backfills.selection import DONE
 from grampus.ledger.backfills.ticks import tick_results
 from grampus.ledger.runs.apply.rows.started_rows import has_started
 from grampus.ledger.runs.former_names import names_with_runs, with_workflow
-from grampus.ledger.runs.replacements import has_repairs, newest_repair
+from grampus.ledger.runs.replacements import newest_repair
 from grampus.ledger.succeeded_ticks.apply import last_deletion
 from grampus.ledger.succeeded_ticks.open_repairs import open_repairs
 from grampus.storage.sqlite import Database
@@ -95,7 +95,7 @@ class TickRepair(NamedTuple):
 def read_repair(db: Database, backfill: str) -> Repair | None:
     """Returns None for a backfill that runs whole workflows."""
     sql = f"SELECT {', '.join(Repair._fields)} FROM backfill WHERE id = ? AND tasks != ''"
-    row = db.one(sql, (backfill,)) if has_repairs(db) else None
+    row = db.one(sql, (backfill,))
     return None if row is None else Repair(*row)
 
 

@@ -7,15 +7,12 @@ from grampus.domain.run import RunState
 from grampus.domain.workflow import AlertKind
 from grampus.ledger.alerts.raising import find_cause, raise_alert
 from grampus.ledger.alerts.subjects import BACKFILL
-from grampus.ledger.apply_versions import SUBJECT_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
 
 def report_backfill(tx: RunTransaction, at: int, id: str, what: str) -> None:
     """Reports that a backfill has ended or paused itself, with its counts. `what` says which of the
     two. Runs that users have cancelled do not count as failures."""
-    if tx.version < SUBJECT_VERSION:
-        return
     workflow, version, open, succeeded, failed, cancelled = tx.db.one(
         "SELECT workflow, version, open, succeeded, failed, cancelled FROM backfill WHERE id = ?",
         (id,),

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from grampus.ledger.apply_versions import REVERSE_VERSION
 from grampus.ledger.backfills.events import BackfillChanged
 from grampus.ledger.backfills.reporting import report_backfill
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -82,7 +81,7 @@ def set_tick(
 def is_reverse(tx: RunTransaction, id: str) -> bool:
     """Returns True if a backfill takes its ticks from the newest to the oldest."""
     sql = "SELECT reverse FROM backfill WHERE id = ?"
-    return tx.version >= REVERSE_VERSION and bool(tx.db.value(sql, (id,)))
+    return bool(tx.db.value(sql, (id,)))
 
 
 def next_to_repeat(tx: RunTransaction, id: str, after: int, until: int) -> int | None:

@@ -5,10 +5,8 @@ from __future__ import annotations
 import msgspec
 
 from grampus.domain.flow.elements import task_index
-from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.run import FINAL_ATTEMPT
 from grampus.ledger.access.rows import has_users
-from grampus.ledger.apply_versions import SPLIT_VERSION
 from grampus.ledger.bookings.commands import Preempt, ReportAttempt2, StartBooked
 from grampus.ledger.bookings.starts import start_booked
 from grampus.ledger.runs.apply.attempts import report_attempt
@@ -73,7 +71,7 @@ def report(tx: RunTransaction, command: ReportAttempt2) -> str:
 
 
 def _has_split_archive(tx: RunTransaction, command: ReportAttempt2) -> bool:
-    if tx.version < SPLIT_VERSION or command.files is None:
+    if command.files is None:
         return False
     return tx.db.one("SELECT 1 FROM result_list WHERE hash = ?", (command.files.blob,)) is not None
 
@@ -97,6 +95,5 @@ def _store_outcome(tx: RunTransaction, command: ReportAttempt2, cause: str) -> N
 
 
 BOOKINGS = Subject(
-    BOOKING_VERSION,
     commands={StartBooked: start_booked, Preempt: preempt, ReportAttempt2: report},
 )

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from grampus.ledger.alerts.raising import find_channels, write_alert
-from grampus.ledger.apply_versions import BUCKET_VERSION, DIRECT_VERSION, HEALTH_VERSION
 from grampus.ledger.bucket.commands import (
     DETOUR_MS,
     UNUSED_MS,
@@ -19,7 +17,7 @@ from grampus.ledger.bucket.commands import (
 )
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.queries.blobs import BLOB_TABLES, read_referenced_blobs
+from grampus.ledger.runs.queries.blobs import read_referenced_blobs
 from grampus.ledger.subject import Subject
 from grampus.storage.sqlite import Database
 
@@ -60,9 +58,7 @@ def record_object(tx: RunTransaction, command: RecordObject | RecordUpload) -> R
     if earlier not in (None, command.name):
         _retire(db, earlier, command.at)
     row = command.hash, command.name, command.size, command.at
-    if tx.version < DIRECT_VERSION:
-        db.execute("INSERT OR REPLACE INTO bucket_object VALUES (?, ?, ?, ?)", row)
-    elif earlier == command.name:
+    if earlier == command.name:
         sql = "UPDATE bucket_object SET used = ?, verified = verified OR ? WHERE hash = ?"
         db.execute(sql, (command.at, int(isinstance(command, RecordObject)), command.hash))
     else:
@@ -84,11 +80,10 @@ def retire_objects(tx: RunTransaction, command: RetireObjects) -> Refusal | None
     db = tx.db
     if db.value("SELECT generation FROM bucket") != command.generation:
         return _CHANGED
-    tables = [table for table, since in BLOB_TABLES.items() if since <= tx.version]
     for name in command.names:
         if row := db.one("SELECT hash, used FROM bucket_object WHERE name = ?", (name,)):
             hash, used = row
-            if used > command.at - UNUSED_MS or read_referenced_blobs(db, tables, [hash]):
+            if used > command.at - UNUSED_MS or read_referenced_blobs(db, [hash]):
                 continue
         _retire(db, name, command.at)
     return None
@@ -117,12 +112,6 @@ def report_bucket(tx: RunTransaction, command: ReportBucket) -> None:
         # A server that has died can't withdraw its report. The others repeat theirs.
         db.execute("DELETE FROM bucket_problem")
         return
-    # An outage affects every server, and should raise one alert. Later, its condition does that.
-    raises_alert = command.alert and tx.version < HEALTH_VERSION
-    if raises_alert and not db.one("SELECT 1 FROM bucket_problem WHERE alerted"):
-        for channel in find_channels(tx, command.at, "worker", ""):
-            text = f"server {command.server}: {command.problem}"
-            write_alert(tx, command.at, channel, "worker", text=text)
     row = command.server, command.problem, int(command.alert)
     db.execute("INSERT OR REPLACE INTO bucket_problem VALUES (?, ?, ?)", row)
 
@@ -138,7 +127,6 @@ def report_detour(tx: RunTransaction, command: ReportDetour) -> None:
 
 
 BUCKET = Subject(
-    BUCKET_VERSION,
     commands={
         SetBucket: set_bucket,
         UnsetBucket: unset_bucket,
@@ -149,6 +137,4 @@ BUCKET = Subject(
         ReportBucket: report_bucket,
     },
 )
-DIRECT_ACCESS = Subject(
-    DIRECT_VERSION, commands={RecordUpload: record_upload, ReportDetour: report_detour}
-)
+DIRECT_ACCESS = Subject(commands={RecordUpload: record_upload, ReportDetour: report_detour})

@@ -6,9 +6,10 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from grampus.ledger.apply_versions import BUCKET_VERSION, DIRECT_VERSION
 from grampus.ledger.bucket.commands import DETOUR_MS, MAX_NAMES
 from grampus.ledger.runs.queries.queries import RunQueries
+
+_COLUMNS = "hash, name, size, used, verified, tail_size, tail_hash"
 
 
 class Setting(Struct, frozen=True):
@@ -52,8 +53,6 @@ class StorageView(Struct, frozen=True):
 
 def read_setting(queries: RunQueries) -> Setting | None:
     """Returns None if the cluster has nothing to do with a bucket, not even objects to delete."""
-    if not queries.has_version(BUCKET_VERSION):
-        return None
     row = queries.database.one(
         "SELECT url, active, generation, EXISTS (SELECT 1 FROM bucket_object) AS filled FROM bucket"
         " WHERE active OR filled OR EXISTS (SELECT 1 FROM bucket_trash)"
@@ -65,31 +64,19 @@ def find_objects(queries: RunQueries, hashes: Sequence[str]) -> dict[str, Stored
     """Returns the objects of those blobs that have one, by hash."""
     if read_setting(queries) is None:
         return {}
-    sql = f"SELECT {_columns(queries)} FROM bucket_object WHERE hash = ?"
+    sql = f"SELECT {_COLUMNS} FROM bucket_object WHERE hash = ?"
     rows = (queries.database.one(sql, (hash,)) for hash in hashes)
     return {row[0]: StoredObject(*row) for row in rows if row is not None}
 
 
 def list_objects(queries: RunQueries, after: str) -> list[StoredObject]:
     """Returns the page of objects that follows the hash `after`."""
-    sql = f"SELECT {_columns(queries)} FROM bucket_object WHERE hash > ? ORDER BY hash LIMIT ?"
+    sql = f"SELECT {_COLUMNS} FROM bucket_object WHERE hash > ? ORDER BY hash LIMIT ?"
     return [StoredObject(*row) for row in queries.database.query(sql, (after, MAX_NAMES))]
-
-
-def _columns(queries: RunQueries) -> str:
-    newer = ", verified, tail_size, tail_hash" if allows_direct_access(queries) else ""
-    return f"hash, name, size, used{newer}"
-
-
-def allows_direct_access(queries: RunQueries) -> bool:
-    """Earlier releases would take an unverified object for a verified one."""
-    return queries.has_version(DIRECT_VERSION)
 
 
 def read_detours(queries: RunQueries, now: int) -> dict[str, str]:
     """Returns why workers can't use the bucket directly, by worker."""
-    if not allows_direct_access(queries):
-        return {}
     sql = "SELECT worker, text FROM bucket_detour WHERE reported >= ? ORDER BY worker"
     return {row[0]: row[1] for row in queries.database.query(sql, (now - DETOUR_MS,))}
 

@@ -6,7 +6,6 @@ import msgspec
 
 from grampus.domain.cache.entries import MAX_ENTRIES, VARIES, CachedResult, CacheUse
 from grampus.domain.cache.keys import key_of
-from grampus.ledger.apply_versions import SAMPLES_VERSION
 from grampus.ledger.cache.queries import why_fresh
 from grampus.ledger.runs.apply.rows.blob_rows import add_blob_refs
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -40,13 +39,12 @@ def record_cache_use(
         )
         add_blob_refs(tx, run, "cache", [use.record])
         return
-    if tx.version >= SAMPLES_VERSION and _varies(tx, key, run, label, use.record, result):
+    if _varies(tx, key, run, label, use.record, result):
         tx.db.execute(f"DELETE FROM cache_entry WHERE {_SAME_KEY}", key)
         encoded = msgspec.msgpack.encode(use.key), msgspec.msgpack.encode(CachedResult())
         tx.db.execute(_INSERT, (*key, VARIES, run, started, token, *user, *encoded))
         return
-    if tx.version >= SAMPLES_VERSION:
-        tx.db.execute(f"DELETE FROM cache_entry WHERE {_SAME_KEY} AND record = ?4", (*key, VARIES))
+    tx.db.execute(f"DELETE FROM cache_entry WHERE {_SAME_KEY} AND record = ?4", (*key, VARIES))
     if why_fresh(tx.db, run):
         # Somebody distrusts the earlier results, even if this attempt has none to replace them.
         tx.db.execute(f"DELETE FROM cache_entry WHERE {_SAME_KEY}", key)

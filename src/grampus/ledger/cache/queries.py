@@ -6,7 +6,6 @@ import msgspec
 
 from grampus.domain.cache.entries import FRESH, CachedResult, CacheEntry, KeyParts
 from grampus.domain.values.hash_lists import pack_hashes
-from grampus.ledger.apply_versions import LINK_VERSION, RERUN_VERSION
 from grampus.storage.sqlite import Database
 
 #: Such a run is no rerun if it repeats the whole workflow.
@@ -18,15 +17,14 @@ WHERE t.run = ? AND (b.selected = 'outdated' OR b.cause != '')
 
 def why_fresh(db: Database, run: str) -> str:
     """Returns why a run must compute all its results, or "". Sub-runs follow their parents."""
-    version = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
     while row := db.one(
         "SELECT r.request, r.round, o.owner FROM run r LEFT JOIN origin o ON o.run = r.id"
         " WHERE r.id = ?",
         (run,),
     ):
-        if version >= RERUN_VERSION and db.one("SELECT 1 FROM rerun WHERE run = ?", (run,)):
+        if db.one("SELECT 1 FROM rerun WHERE run = ?", (run,)):
             return "it is part of a rerun"
-        if version >= LINK_VERSION and db.one(_REPAIRS_DATE, (run,)):
+        if db.one(_REPAIRS_DATE, (run,)):
             return "an input of its date has run again"
         request, round, run = row
         if request.startswith(FRESH):

@@ -19,12 +19,6 @@ from grampus.domain.flow.calls import (
 from grampus.domain.flow.elements import MAX_ELEMENTS, element_index
 from grampus.domain.flow.parking import Parked
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
-from grampus.ledger.apply_versions import (
-    DYNAMIC_VERSION,
-    LATER_USES_VERSION,
-    PARKING_VERSION,
-    PARTITION_VERSION,
-)
 from grampus.ledger.calls.commands import AddCalls, EndTimers, ParkDriver
 from grampus.ledger.calls.places import decide_parking
 from grampus.ledger.calls.queries import is_live_driver
@@ -106,10 +100,10 @@ def _insert(
             msgspec.json.encode(new.inputs), new.encoding, new.blob, new.size, new.data,
         ),
     )  # fmt: skip
-    if new.later_uses and tx.version >= LATER_USES_VERSION:
+    if new.later_uses:
         sql = "UPDATE call SET later_uses = ? WHERE run = ? AND number = ?"
         tx.db.execute(sql, (new.later_uses, command.run, number))
-    if new.item and element is not None and tx.version >= PARTITION_VERSION:
+    if new.item and element is not None:
         sql = "INSERT OR REPLACE INTO call_item VALUES (?, ?, ?)"
         tx.db.execute(sql, (command.run, element, new.item))
     if new.blob is not None:
@@ -162,7 +156,7 @@ def limit_cleanup(handler: Handler, tx: RunTransaction, command: ExpireRun) -> o
     if command.at < tx.db.value("SELECT expires FROM run WHERE id = ?", (command.run,)):
         return answer
     if not found[0].hard:
-        if tx.version >= PARKING_VERSION and _postpone_limit(tx, command):
+        if _postpone_limit(tx, command):
             return RunState.CANCELLING
         add_warning(tx, command.run, "the workflow function was stopped before it had cleaned up")
     return end_cleanup(tx, EndCleanup(command.at, command.run, "the time limit for cleanup"))
@@ -249,7 +243,6 @@ def end_timers(tx: RunTransaction, command: EndTimers) -> int:
 
 
 CALLS = Subject(
-    DYNAMIC_VERSION,
     commands={AddCalls: add_calls},
     wraps=(
         around(limit_cleanup, ExpireRun),
@@ -258,4 +251,4 @@ CALLS = Subject(
         on_events(move_drivers, DrainWorker),
     ),
 )
-PARKING = Subject(PARKING_VERSION, commands={ParkDriver: park_driver, EndTimers: end_timers})
+PARKING = Subject(commands={ParkDriver: park_driver, EndTimers: end_timers})

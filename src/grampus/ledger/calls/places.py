@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from grampus.domain.flow.calls import DRIVER, DRIVERS_PER_DEPTH
 from grampus.domain.flow.parking import MAX_KEPT, Parked
-from grampus.ledger.apply_versions import PARKING_VERSION
 from grampus.ledger.calls.commands import ParkDriver
 from grampus.ledger.runs.apply.rows.driver_rows import run_depth
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -46,16 +45,12 @@ def decide_parking(db: Database, command: ParkDriver) -> Parked | None:
 
 
 def would_park(queries: RunQueries, command: ParkDriver) -> bool:
-    if not queries.has_version(PARKING_VERSION):
-        return False
     with queries.database.transaction():
         return decide_parking(queries.database, command) is not None
 
 
 def next_wake(queries: RunQueries) -> int | None:
     """Returns when the first timer of a suspended run ends."""
-    if not queries.has_version(PARKING_VERSION):
-        return None
     due: int | None = queries.database.value(
         "SELECT min(due) FROM parked_driver WHERE due IS NOT NULL"
     )

@@ -17,7 +17,6 @@ from grampus.domain.flow.calls import (
 )
 from grampus.domain.flow.elements import element_name, partial_index
 from grampus.domain.run import Encoding, TaskState, Value
-from grampus.ledger.apply_versions import DYNAMIC_VERSION, LATER_USES_VERSION, PARKING_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
@@ -68,7 +67,7 @@ def is_live_driver(db: Database, run: str, token: int) -> bool:
 
 
 def is_driver(queries: RunQueries, run: str, token: int) -> bool:
-    return queries.has_version(DYNAMIC_VERSION) and is_live_driver(queries.database, run, token)
+    return is_live_driver(queries.database, run, token)
 
 
 def read_page(
@@ -96,8 +95,7 @@ def read_page(
             )
         ended = _read_outcomes(queries, run, outcomes)
         resumes_at = None
-        if queries.has_version(PARKING_VERSION):
-            resumes_at = db.value("SELECT resumes_at FROM parked_driver WHERE run = ?", (run,))
+        resumes_at = db.value("SELECT resumes_at FROM parked_driver WHERE run = ?", (run,))
     if cancelled is not None and 0 <= cancelled - outcomes <= len(ended):
         notice = CallOutcome(CANCELLATION, TaskState.CANCELLED, reason=reason)
         ended.insert(cancelled - outcomes, notice)
@@ -151,8 +149,6 @@ def read_arguments(queries: RunQueries, run: str, element: int) -> CallArguments
 
 
 def read_later_uses(queries: RunQueries, run: str, element: int) -> bytes:
-    if not queries.has_version(LATER_USES_VERSION):
-        return b""
     sql = "SELECT later_uses FROM call WHERE run = ? AND idx = ?"
     return queries.database.value(sql, (run, element)) or b""
 
@@ -161,8 +157,6 @@ def list_calls(
     queries: RunQueries, run: str, first: int | None, limit: int
 ) -> tuple[list[CallView], int]:
     """Returns the calls from the number `first` on, or the latest ones, and the number of all."""
-    if not queries.has_version(DYNAMIC_VERSION):
-        return [], 0
     db = queries.database
     total = db.value("SELECT calls FROM call_history WHERE run = ?", (run,)) or 0
     handled_before = db.value(_HANDLED_BEFORE, (DRIVER, run)) or 0

@@ -14,7 +14,6 @@ from grampus.domain.schedules.schedule import is_time_zone
 from grampus.domain.schedules.schedule_names import schedules_of, workflow_of
 from grampus.ids import content_hash
 from grampus.ledger.dataset_overview.loader import find_loader
-from grampus.ledger.runs.partition_rows import has_partitions
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.succeeded_ticks.apply import name_in_data
@@ -65,8 +64,6 @@ def read_gaps(queries: RunQueries, visible: Visible, name: str = "") -> dict[str
     """Returns the gaps of each visible table that has any, or only those of `name`."""
     db, found = queries.database, dict[str, Gaps]()
     with db.transaction(), extra_allowance(_ALLOWANCE):
-        if not has_partitions(db):
-            return found
         for (table,) in db.query(_TABLES.format("d.name = ?" if name else "? = ''"), (name,)):
             if visible.has(table) and (gaps := _find_gaps(queries, table, visible)):
                 found[table] = gaps

@@ -11,7 +11,6 @@ from grampus.domain.datasets.latest import written_by
 from grampus.domain.datasets.options import dataset_in
 from grampus.domain.datasets.records import is_records, owner_of
 from grampus.domain.schedules.schedule_names import workflow_of
-from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.dataset_overview.definitions import Definitions, Edge, Kind, Node, find_edges
 from grampus.ledger.dataset_overview.gaps import Gaps, read_gaps
 from grampus.ledger.dataset_overview.troubles import Trouble, read_troubles
@@ -54,8 +53,6 @@ class NodeView(NamedTuple):
 def read_graph(queries: RunQueries, visible: Visible) -> list[NodeView]:
     """Returns the visible nodes by kind and name. A hidden workflow adds neither nodes nor edges,
     but still counts for the state of what it writes."""
-    if not queries.has_version(DATASET_VERSION):
-        return []
     db, gaps = queries.database, read_gaps(queries, visible)
     with db.transaction():
         definitions = Definitions(db)

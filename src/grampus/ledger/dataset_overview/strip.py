@@ -12,7 +12,7 @@ from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.dataset_overview.gaps import read_gaps
 from grampus.ledger.dataset_overview.loader import PRESENT, Loader, find_loader
 from grampus.ledger.links.queries import read_outdated
-from grampus.ledger.runs.partition_rows import as_json, has_partitions
+from grampus.ledger.runs.partition_rows import as_json
 from grampus.ledger.runs.queries.queries import RunQueries
 
 _SIZES = f"""
@@ -35,7 +35,6 @@ class Strip(NamedTuple):
 def read_strip(queries: RunQueries, name: str, visible: Visible) -> Strip:
     """Describes the latest version, which has to be partitioned."""
     db = queries.database
-    assert has_partitions(db)
     with db.transaction():
         sizes = msgspec.json.decode(db.value(_SIZES, (name,)), type=dict[str, int])
         dates = [(workflow_of(each), tick) for each, tick in read_outdated(queries).dates()]

@@ -14,7 +14,6 @@ from grampus.ledger.dataset_overview.unwritten import find_unwritten
 from grampus.ledger.links.queries import count_outdated
 from grampus.ledger.runs.dataset_flow.drafts import is_unpublished, read_drafts
 from grampus.ledger.runs.failing import NewestDate, read_failing, read_recorded, search_runs
-from grampus.ledger.runs.former_names import has_dates
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
@@ -121,5 +120,5 @@ def _has_caught_up(db: Database, workflow: str, missed_at: int) -> bool:
 
 
 def _read_newest(db: Database, workflow: str) -> NewestDate:
-    recorded = read_recorded(db, workflow) if has_dates(db) else None
+    recorded = read_recorded(db, workflow)
     return recorded or search_runs(db, workflow)

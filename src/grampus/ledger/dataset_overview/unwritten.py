@@ -11,8 +11,7 @@ from grampus.domain.datasets.options import uses_of
 from grampus.domain.datasets.partition_names import takes_all
 from grampus.domain.datasets.selectors import SelectorError, render_uses
 from grampus.domain.workflow import Workflow
-from grampus.ledger.apply_versions import PARTITION_VERSION
-from grampus.ledger.runs.failing import MAX_SEARCHED, no_trial
+from grampus.ledger.runs.failing import MAX_SEARCHED, NO_TRIAL
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import read_window
 from grampus.system.allowance import ITEM, spend
@@ -25,7 +24,7 @@ SELECT id, run.tick, params FROM (
     WHERE workflow = ?1 AND state = 'FAILED' ORDER BY seq DESC LIMIT {MAX_SEARCHED}
 ) run CROSS JOIN run_tick ON run_tick.run = run.id
 WHERE NOT EXISTS (SELECT 1 FROM data WHERE name = ?1 AND data.tick = run.tick)
-AND {no_trial(PARTITION_VERSION)} ORDER BY seq DESC LIMIT {MAX_RUNS}
+AND {NO_TRIAL} ORDER BY seq DESC LIMIT {MAX_RUNS}
 """
 _WAS_WRITTEN = "SELECT 1 FROM dataset_partition WHERE name = ? AND line = '' AND part = ? LIMIT 1"
 

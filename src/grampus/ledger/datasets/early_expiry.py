@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.datasets.records import is_records
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION
 from grampus.ledger.datasets.commands import ExpireEarly
 from grampus.ledger.datasets.expiry import read_expired
 from grampus.ledger.datasets.history import read_undo_points
@@ -11,9 +10,9 @@ from grampus.ledger.runs.apply.datasets.publishing import drop_failed_drafts
 from grampus.ledger.runs.apply.datasets.versions import delete_versions
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import IDLE_DRAFTS
-from grampus.ledger.runs.dataset_flow.ordering import FindGraph, has_dataset_flow
+from grampus.ledger.runs.dataset_flow.ordering import FindGraph
 from grampus.ledger.runs.dataset_rows import VersionKey
-from grampus.ledger.runs.partition_rows import has_partitions, read_shape
+from grampus.ledger.runs.partition_rows import read_shape
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.subject import Subject
 from grampus.storage.sqlite import Database
@@ -47,7 +46,7 @@ def _has_old_blob(db: Database, name: str, version: int) -> bool:
 
 
 def _has_failed_draft(db: Database, name: str) -> bool:
-    queries = [_HAS_FAILED_DRAFT, *([_HAS_FAILED_PARTITION] if has_partitions(db) else [])]
+    queries = [_HAS_FAILED_DRAFT, *([_HAS_FAILED_PARTITION])]
     return any(db.one(sql, (name,)) for sql in queries)
 
 
@@ -60,8 +59,6 @@ def _find_spare(db: Database, find_graph: FindGraph, name: str, now: int) -> lis
 
 def next_early_expiries(queries: RunQueries, now: int) -> list[ExpireEarly]:
     db = queries.database
-    if not has_dataset_flow(db):
-        return []
     return [
         ExpireEarly(now, name)
         for (name,) in db.query("SELECT DISTINCT name FROM dataset ORDER BY name")
@@ -73,7 +70,7 @@ def next_early_expiries(queries: RunQueries, now: int) -> list[ExpireEarly]:
 def has_expired_early(queries: RunQueries, name: str) -> bool:
     """Returns True until a writer or an upload has been told."""
     db, sql = queries.database, "SELECT 1 FROM dataset_shortage WHERE name = ?"
-    return has_dataset_flow(db) and db.one(sql, (name,)) is not None
+    return db.one(sql, (name,)) is not None
 
 
 def expire_early(tx: RunTransaction, command: ExpireEarly) -> None:
@@ -86,4 +83,4 @@ def expire_early(tx: RunTransaction, command: ExpireEarly) -> None:
     db.execute("INSERT OR IGNORE INTO dataset_shortage VALUES (?)", (name,))
 
 
-EARLY_EXPIRY = Subject(DATASET_FLOW_VERSION, commands={ExpireEarly: expire_early})
+EARLY_EXPIRY = Subject(commands={ExpireEarly: expire_early})

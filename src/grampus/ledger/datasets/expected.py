@@ -13,14 +13,13 @@ from grampus.ledger.datasets.expected_partitions import read_needed
 from grampus.ledger.runs.dataset_flow.inputs import END, Input, Inputs, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import (
     FindGraph,
-    has_reloads,
     plan_ordering,
     read_ordering,
 )
 from grampus.ledger.runs.dataset_flow.selection import advance, find_expected
 from grampus.ledger.runs.dataset_flow.viewpoints import as_awaited, find_viewpoint
 from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, trial_of_line
-from grampus.ledger.runs.partition_rows import has_partitions, read_shape
+from grampus.ledger.runs.partition_rows import read_shape
 from grampus.storage.sqlite import Database
 
 #: How many waiting readers of one run are looked at. They mostly need the same version.
@@ -72,12 +71,11 @@ def read_expected(db: Database, find_graph: FindGraph, name: str, trial: str, no
     if not trial:
         needs += _of_dates(db, find_graph, latest, now)
     keys = {each for each in needs if isinstance(each, VersionKey)}
-    if not trial and has_partitions(db):
+    if not trial:
         views = [each for each in needs if isinstance(each, Viewpoint)]
         keys.update(VersionKey(name, "", each) for each in read_needed(db, name, views))
-    if has_reloads(db):
-        sql = "SELECT DISTINCT name, trial, version FROM dataset_snapshot WHERE name = ?"
-        keys.update(map(VersionKey._make, db.query(sql, (name,))))
+    sql = "SELECT DISTINCT name, trial, version FROM dataset_snapshot WHERE name = ?"
+    keys.update(map(VersionKey._make, db.query(sql, (name,))))
     return {key.version for key in keys if key.trial == trial}
 
 

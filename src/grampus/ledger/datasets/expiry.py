@@ -8,12 +8,11 @@ import msgspec
 
 from grampus.domain.datasets.expiry import KEPT_VERSIONS, Dated, find_expired, find_expired_records
 from grampus.domain.datasets.records import SUFFIX, is_records
-from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.datasets.commands import ExpireVersions, SweepPartitions
 from grampus.ledger.datasets.expected import read_expected
 from grampus.ledger.datasets.history import read_undo_points
 from grampus.ledger.datasets.partition_sweep import needs_sweep
-from grampus.ledger.runs.dataset_flow.ordering import FindGraph, has_dataset_flow
+from grampus.ledger.runs.dataset_flow.ordering import FindGraph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
@@ -52,7 +51,7 @@ def read_expired(
     in_use = {version for (version,) in db.query(_OF_UNFINISHED_RUNS, (name, trial))}
     if not trial:
         in_use.update(_used_by_models(db, name))
-    if has_dataset_flow(db) and not is_records(name):
+    if not is_records(name):
         in_use |= read_expected(db, find_graph, name, trial, now)
         if not (trial or early):
             in_use |= read_undo_points(db, name)
@@ -76,8 +75,6 @@ def _numbers(name: str, versions: Iterable[str]) -> list[int]:
 def next_expiries(queries: RunQueries, now: int) -> list[ExpireVersions | SweepPartitions]:
     """Returns a command for each dataset that has expired versions, once the partitions of the
     deleted ones have been swept."""
-    if not queries.has_version(DATASET_VERSION):
-        return []
     db = queries.database
     if needs_sweep(db, now):
         return [SweepPartitions(now)]

@@ -9,7 +9,6 @@ import msgspec
 from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import unpack_hashes, version_name
 from grampus.domain.workbench import is_interpreter
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, DATASET_VERSION
 from grampus.ledger.datasets.commands import (
     DeleteDataset,
     DeletePartitions,
@@ -151,7 +150,7 @@ def put_version(
     base = latest_key(db, name, trial)
     if (version := add(trial)) is None:
         return base.version, False
-    if not trial and tx.version >= DATASET_FLOW_VERSION:
+    if not trial:
         if isinstance(command, RestoreDataset):
             outdate_users_of_reloads(tx, name, update_undone(tx, name))
         else:  # The response to the upload has the warning.
@@ -202,8 +201,6 @@ def refuse_change(
 
 
 def _refuse_during_turn(tx: RunTransaction, name: str, sender: str) -> Refusal | None:
-    if tx.version < DATASET_FLOW_VERSION:
-        return None
     if find_atomic(tx.db, sender):
         text = f"an atomic run can't change dataset {name} through the client, because that would"
         return Refusal("conflict", f"{text} stay if the run fails. Give the task `writes` instead")
@@ -217,12 +214,11 @@ def warn_holders(
     tx: RunTransaction, name: str, sender: str, what: str, parts: Collection[str] | None = None
 ) -> None:
     """Released programs may change a dataset between a run's writers, so that isn't refused."""
-    if tx.version >= DATASET_FLOW_VERSION:
-        for run in other_holders(tx.db, sender or acting_run(tx)[0], name):
-            if parts is not None and not tx.db.one(_HAS_WRITTEN, (name, run, as_json([*parts]))):
-                continue
-            text = f"{what} dataset {name} during its turn, and its later writers build on that"
-            add_warning(tx, run, f"{text}. To prevent this, make the workflow atomic")
+    for run in other_holders(tx.db, sender or acting_run(tx)[0], name):
+        if parts is not None and not tx.db.one(_HAS_WRITTEN, (name, run, as_json([*parts]))):
+            continue
+        text = f"{what} dataset {name} during its turn, and its later writers build on that"
+        add_warning(tx, run, f"{text}. To prevent this, make the workflow atomic")
 
 
 def delete_dataset(tx: RunTransaction, command: DeleteDataset) -> int | Refusal:
@@ -245,9 +241,8 @@ def delete_dataset(tx: RunTransaction, command: DeleteDataset) -> int | Refusal:
         text = f"run {user} uses dataset {name}. Try again when it has ended, or cancel it:"
         return Refusal("conflict", f"{text} grampus run cancel {user}")
     deleted = delete_all_versions(tx, command.at, name, "")
-    if tx.version >= DATASET_FLOW_VERSION:
-        drop_failed_drafts(tx, command.at, name)
-        update_undone(tx, name)
+    drop_failed_drafts(tx, command.at, name)
+    update_undone(tx, name)
     warn_holders(tx, name, command.sender, "somebody deleted")
     return deleted
 
@@ -269,7 +264,6 @@ def expire_versions(tx: RunTransaction, command: ExpireVersions) -> None:
 
 
 DATASETS = Subject(
-    DATASET_VERSION,
     commands={
         OfferChange: offer_change,
         PutDataset: put_dataset,

@@ -9,20 +9,11 @@ from grampus.domain.access.visible import Visible
 from grampus.domain.datasets.expiry import KEPT_CHANGES
 from grampus.domain.schedules.outdated import UNDONE
 from grampus.domain.schedules.schedule_names import time_zone_of, workflow_of
-from grampus.ledger.runs.dataset_flow.ordering import has_dataset_flow
-from grampus.ledger.runs.partition_rows import has_partitions
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.storage.sqlite import Database
 
-_SPANS = "SELECT min(version) - 1, max(version) FROM dataset_write WHERE name = ?"
 _LAST = f"ORDER BY 2 DESC LIMIT {KEPT_CHANGES}"
-#: The spans of the last runs, backfills and puts, before version 13 has added their indexes.
-_SCANS = (
-    f"{_SPANS} AND top != '' GROUP BY top, round {_LAST}",
-    f"{_SPANS} AND backfill != '' GROUP BY backfill {_LAST}",
-    f"{_SPANS} AND top = '' GROUP BY version {_LAST}",
-)
 _BY_KIND = "FROM dataset_write INDEXED BY dataset_write_by_kind WHERE name = ?1"
 _OF_RUN = """
 FROM dataset_write INDEXED BY dataset_write_by_top WHERE (name, top, round) = (?1, r.top, r.round)
@@ -69,14 +60,14 @@ class UndoneDate(NamedTuple):
 
 def read_undo_points(db: Database, name: str) -> set[int]:
     """Returns the versions around the last runs, and those before the last backfills and puts."""
-    queries = (_LAST_RUNS, _LAST_BACKFILLS, _LAST_PUTS) if has_partitions(db) else _SCANS
+    queries = (_LAST_RUNS, _LAST_BACKFILLS, _LAST_PUTS)
     runs, backfills, puts = (db.query(sql, (name,)) for sql in queries)
     return {before for before, _ in (*runs, *backfills, *puts)} | {after for _, after in runs}
 
 
 def read_origin(queries: RunQueries, name: str, version: int, visible: Visible) -> Origin:
     db = queries.database
-    if not has_dataset_flow(db) or (row := db.one(_ORIGIN, (name, version))) is None:
+    if (row := db.one(_ORIGIN, (name, version))) is None:
         return Origin()
     workflow, tick, is_undone, before = row
     if not (tick and visible.has(workflow)):
@@ -88,8 +79,6 @@ def read_origin(queries: RunQueries, name: str, version: int, visible: Visible) 
 
 def read_undone_dates(queries: RunQueries, name: str, visible: Visible) -> list[UndoneDate]:
     """Returns the dates whose writes aren't part of the latest version, the oldest first."""
-    if not has_dataset_flow(queries.database):
-        return []
     rows = queries.database.query(
         "SELECT DISTINCT schedule, tick FROM tick_link WHERE used = ? AND last = first"
         " AND stale > 0 ORDER BY tick, schedule",

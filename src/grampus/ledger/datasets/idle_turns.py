@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION
 from grampus.ledger.datasets.commands import ExpireTurns
 from grampus.ledger.datasets.turns import ACTIVE_USERS, READY_TASKS, give_way, update_queues
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.dataset_flow.ordering import FindGraph, has_dataset_flow
+from grampus.ledger.runs.dataset_flow.ordering import FindGraph
 from grampus.ledger.runs.dataset_flow.turns import Turns, held_by
 from grampus.ledger.runs.dataset_rows import read_writer, trial_of
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -59,7 +58,7 @@ def _is_in_use(db: Database, holder: str) -> bool:
 def next_turn_expiry(queries: RunQueries, now: int) -> ExpireTurns | None:
     db = queries.database
     with db.transaction():
-        is_due = has_dataset_flow(db) and _find_overdue(db, queries.graph, now)
+        is_due = _find_overdue(db, queries.graph, now)
     return ExpireTurns(now) if is_due else None
 
 
@@ -70,4 +69,4 @@ def expire_turns(tx: RunTransaction, command: ExpireTurns) -> None:
     update_queues(tx, command.at, changed)
 
 
-IDLE_TURNS = Subject(DATASET_FLOW_VERSION, commands={ExpireTurns: expire_turns})
+IDLE_TURNS = Subject(commands={ExpireTurns: expire_turns})

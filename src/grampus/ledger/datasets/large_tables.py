@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from grampus.ledger.batch import Batch
 from grampus.ledger.runs.events import RunFinished, RunRetried, RunSubmitted
-from grampus.ledger.runs.partition_rows import MANY_PARTITIONS, as_json, has_partitions
+from grampus.ledger.runs.partition_rows import MANY_PARTITIONS, as_json
 from grampus.storage.sqlite import Database
 
 _LARGE = """
@@ -26,8 +26,7 @@ class LargeTables:
         self._db, self._names = db, set[str]()
         #: The unfinished runs that use one.
         self.users: set[str] = set()
-        if has_partitions(db):
-            self._add({name for (name,) in db.query(_LARGE, (MANY_PARTITIONS,))})
+        self._add({name for (name,) in db.query(_LARGE, (MANY_PARTITIONS,))})
 
     def follow(self, batch: Batch) -> None:
         if batch.large_tables:

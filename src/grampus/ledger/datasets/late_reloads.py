@@ -10,7 +10,6 @@ from collections.abc import Iterator
 
 from grampus.domain.schedules.schedule import next_tick
 from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs, read_levels
-from grampus.ledger.runs.dataset_flow.ordering import has_reloads
 from grampus.ledger.runs.dataset_rows import read_given, reader_index
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import read_shape
@@ -24,7 +23,7 @@ def describe_late_reloads(queries: RunQueries, graph: Graph, run: str, index: in
     """Yields a warning for each dataset of which a starting reader gets such a reload."""
     db, reader = queries.database, reader_index(graph, index)
     names = sorted(graph.task(index).reads.keys() - graph.latest_of(index))
-    if not names or not has_reloads(db):
+    if not names:
         return
     levels = read_levels(db, queries.graph, run, reader)
     if not levels or not db.one("SELECT 1 FROM run_link WHERE run = ?", (levels[-1].run,)):

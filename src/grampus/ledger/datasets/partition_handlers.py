@@ -5,7 +5,6 @@ from __future__ import annotations
 from grampus.domain.datasets.partition_names import position_of, select
 from grampus.domain.datasets.partition_selection import ABSENT
 from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
-from grampus.ledger.apply_versions import PARTITION_VERSION
 from grampus.ledger.datasets.commands import (
     DeleteDataset,
     DeletePartitions,
@@ -183,7 +182,6 @@ def begin_sweep(
 
 
 PARTITIONED_VERSIONS = Subject(
-    PARTITION_VERSION,
     commands={
         StagePartitions: stage_partitions,
         OfferPartitions: offer_partitions,

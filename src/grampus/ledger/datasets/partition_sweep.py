@@ -7,7 +7,7 @@ from grampus.ledger.datasets.commands import SweepPartitions
 from grampus.ledger.runs.apply.datasets.partition_links import remember_missed
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import VersionKey
-from grampus.ledger.runs.partition_rows import as_json, has_partitions
+from grampus.ledger.runs.partition_rows import as_json
 from grampus.storage.sqlite import Database
 
 #: How long staged changes wait for their next piece or their commit, in ms.
@@ -43,7 +43,7 @@ _Write = tuple[int, int | None, str]
 
 def needs_sweep(db: Database, now: int) -> bool:
     """Stages that were closed after `now` can wait, so that steady writers don't keep it True."""
-    return has_partitions(db) and bool(db.one(_HAS_WORK, (now, now - KEEP_STAGED_MS)))
+    return bool(db.one(_HAS_WORK, (now, now - KEEP_STAGED_MS)))
 
 
 def sweep_partitions(tx: RunTransaction, command: SweepPartitions) -> None:

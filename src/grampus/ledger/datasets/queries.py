@@ -12,7 +12,6 @@ from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.datasets.options import DatasetUse, uses_of
 from grampus.domain.datasets.records import owner_of
 from grampus.domain.datasets.versions import Content
-from grampus.ledger.apply_versions import DATASET_VERSION, REPLACED_DRAFT_VERSION
 from grampus.ledger.datasets.history import Origin, read_origin
 from grampus.ledger.runs.dataset_flow.drafts import (
     find_atomic,
@@ -35,7 +34,7 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of,
     trial_of_line,
 )
-from grampus.ledger.runs.partition_rows import find_partition_blobs, has_partitions, read_shape
+from grampus.ledger.runs.partition_rows import find_partition_blobs, read_shape
 from grampus.ledger.runs.queries.queries import RunQueries
 
 #: How many versions of a dataset are listed, how many readers of a version, and uses of a run.
@@ -130,7 +129,7 @@ class UseView(Struct, frozen=True):
 
 def read_trial(queries: RunQueries, run: str) -> str:
     """Returns the trial whose private versions a run uses, or ""."""
-    return trial_of(queries.database, run) if queries.has_version(DATASET_VERSION) else ""
+    return trial_of(queries.database, run)
 
 
 def has_drafts(queries: RunQueries, run: str) -> bool:
@@ -140,8 +139,7 @@ def has_drafts(queries: RunQueries, run: str) -> bool:
 
 def list_replaced_drafts(queries: RunQueries, run: str) -> list[str]:
     """Returns what to pass as `sender` to see the drafts of each of a run's earlier rounds."""
-    has_them = queries.has_version(REPLACED_DRAFT_VERSION)
-    return read_replaced_rounds(queries.database, run) if has_them else []
+    return read_replaced_rounds(queries.database, run)
 
 
 def find_private_owner(queries: RunQueries, run: str) -> str:
@@ -157,8 +155,6 @@ def list_datasets(
     queries: RunQueries, visible: Visible = ALL_NAMES, sender: str = ""
 ) -> list[DatasetView]:
     """Returns the visible datasets by name."""
-    if not queries.has_version(DATASET_VERSION):
-        return []
     db = queries.database
     with db.transaction():
         sql = f"SELECT DISTINCT name FROM dataset WHERE {_IN_LINE} ORDER BY name"
@@ -172,8 +168,6 @@ def read_versions(
 ) -> tuple[DatasetView, list[VersionView]] | None:
     """Returns a dataset with its versions, the newest first. A trial that has written it sees only
     its own versions."""
-    if not queries.has_version(DATASET_VERSION):
-        return None
     db = queries.database
     with db.transaction():
         line = line_of(db, sender)
@@ -196,8 +190,6 @@ def read_version(
     sender: str = "",
 ) -> StoredVersion | None:
     """Returns a version, or the latest one for None."""
-    if not queries.has_version(DATASET_VERSION):
-        return None
     db = queries.database
     with db.transaction():
         trial = line_of(db, sender)
@@ -210,22 +202,17 @@ def read_version(
 
 def find_own_blobs(queries: RunQueries, name: str, hashes: list[str], sender: str = "") -> set[str]:
     """Returns those of the blobs that some version of a dataset needs."""
-    if not queries.has_version(DATASET_VERSION):
-        return set()
     db = queries.database
     sql = f"SELECT 1 FROM dataset_blob WHERE hash = ? AND name = ? AND {_IN_LINE}"
     trial = line_of(db, sender)
     own = {hash for hash in hashes if db.one(sql, (hash, name, trial))}
-    if has_partitions(db):
-        own.update(hash for hash in hashes if db.one(_IN_PARTITION, (hash, name, trial)))
-        own |= find_partition_blobs(db, latest_key(db, name, trial), set(hashes) - own)
+    own.update(hash for hash in hashes if db.one(_IN_PARTITION, (hash, name, trial)))
+    own |= find_partition_blobs(db, latest_key(db, name, trial), set(hashes) - own)
     return own
 
 
 def read_uses(queries: RunQueries, run: str, limit: int = MAX_USES) -> list[UseView]:
     """Returns the versions that a run's tasks were given, in order. A `limit` of -1 means all."""
-    if not queries.has_version(DATASET_VERSION):
-        return []
     rows = queries.database.query(
         "SELECT r.workflow, r.version, u.idx, u.name, u.trial, u.version, u.writes, u.wrote"
         " FROM dataset_use u JOIN run r ON r.id = u.run WHERE u.run = ?"

@@ -5,7 +5,6 @@ from __future__ import annotations
 from grampus.domain.datasets.records import SUFFIX, owner_of
 from grampus.domain.datasets.versions import unpack_hashes
 from grampus.domain.workflow import Recording
-from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.datasets.commands import StoreRecords
 from grampus.ledger.datasets.expiry import read_expired
 from grampus.ledger.runs.apply.datasets.versions import Source, add_version, delete_versions
@@ -40,8 +39,6 @@ def read_recording(queries: RunQueries, service: str) -> Recording | None:
 
 def list_recorded(queries: RunQueries) -> set[str]:
     """Returns the services that record, or still have records."""
-    if not queries.has_version(DATASET_VERSION):
-        return set()
     rows = queries.database.query(
         "SELECT name FROM service CROSS JOIN workflow_version USING (name, version)"
         " WHERE instr(content, ?) UNION SELECT name FROM dataset d WHERE name GLOB ?"
@@ -53,8 +50,6 @@ def list_recorded(queries: RunQueries) -> set[str]:
 
 def read_root(queries: RunQueries, name: str) -> tuple[int, str]:
     """Returns the number and the hash of the latest version, or 0 and ""."""
-    if not queries.has_version(DATASET_VERSION):
-        return 0, ""
     with queries.database.transaction():
         key = latest_key(queries.database, name, "")
         content = read_content(queries.database, key)

@@ -6,7 +6,6 @@ ones, such as when a dataset is deleted and then loaded again.
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.runs.dataset_rows import KEEP_RELEASED_MS
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -21,8 +20,6 @@ AND a.state NOT IN ('SUCCEEDED', 'FAILED', 'TIMED_OUT')
 
 def released_parts(queries: RunQueries, before: int) -> list[str]:
     """Returns the blobs that datasets have released in the hour before that time, in wall ms."""
-    if not queries.has_version(DATASET_VERSION):
-        return []
     sql = "SELECT hash FROM dataset_released WHERE at BETWEEN ? AND ?"
     return [hash for (hash,) in queries.database.query(sql, (before - KEEP_RELEASED_MS, before))]
 

@@ -13,7 +13,6 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from grampus.ids import BACKFILL_PREFIX
-from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.backfills.commands import (
     StartBackfill,
     StartRepair,
@@ -113,7 +112,6 @@ _REPEATING = (
     SubmitPart,
 )  # fmt: skip
 TRIAL_GUARD = Subject(
-    DATASET_VERSION,
     wraps=[
         around(guard_real_data, *_REPEATING),
         after(mark_follower, FireFollower),
@@ -121,4 +119,4 @@ TRIAL_GUARD = Subject(
     ],
 )
 #: That command starts the backfills of the dependents without their handlers.
-TRIAL_GUARD_OF_DEPENDENTS = Subject(DATASET_VERSION, extends={WithDependents: guard_dependents})
+TRIAL_GUARD_OF_DEPENDENTS = Subject(extends={WithDependents: guard_dependents})

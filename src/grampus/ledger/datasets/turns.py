@@ -13,7 +13,6 @@ from typing import Any, TypeGuard
 from grampus.domain.flow.calls import DRIVER
 from grampus.domain.flow.elements import task_index
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState, TaskState
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, PARTITION_VERSION
 from grampus.ledger.runs.apply.calls.open_maps import read_history
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, emit_ready, read_run, table_of
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
@@ -85,7 +84,7 @@ def pass_turns(tx: RunTransaction, events: list[object]) -> None:
             changed |= _keep_for_retry(tx, event)
         elif isinstance(event, RunStarted):
             changed |= _take_for_drafts(tx, event)
-    rows = tx.db.query(_HOLDERS if tx.version < PARTITION_VERSION else _HOLDERS_AND_CLAIMS)
+    rows = tx.db.query(_HOLDERS_AND_CLAIMS)
     ready = [(event.run, event.index) for event in observed if isinstance(event, TaskReady)]
     uses_claims = ("",) in rows or any(_read(tx, run)[1].partly_written(i) for run, i in ready)
     affected: Collection[tuple[str, int]] = ()
@@ -326,9 +325,9 @@ def _update_queue(
 
 def queue_after_period(tx: RunTransaction, at: int, run: str) -> None:
     """Announces the tasks that `lacks_period` has kept from starting."""
-    if tx.version >= DATASET_FLOW_VERSION and read_run(tx, run) is not None:
+    if read_run(tx, run) is not None:
         for row, _ in _family(tx, run):
             _update_queue(tx, at, Turns(tx.db, tx.find_graph), row.id)
 
 
-TURNS = Subject(DATASET_FLOW_VERSION, wraps=[on_events(pass_turns)])
+TURNS = Subject(wraps=[on_events(pass_turns)])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import UNDO_VERSION
 from grampus.ledger.datasets.commands import UndoWrites
 from grampus.ledger.datasets.handlers import refuse_change, trial_of_sender, warn_holders
 from grampus.ledger.datasets.undo_plan import why_impossible
@@ -36,4 +35,4 @@ def undo_writes(tx: RunTransaction, command: UndoWrites) -> Refusal | None:
     return None
 
 
-UNDO = Subject(UNDO_VERSION, commands={UndoWrites: undo_writes})
+UNDO = Subject(commands={UndoWrites: undo_writes})

@@ -12,7 +12,6 @@ from grampus.domain.datasets.versions import version_name
 from grampus.errors import Refused
 from grampus.ledger.datasets.commands import Reversal
 from grampus.ledger.runs.dataset_flow.inputs import END, read_levels
-from grampus.ledger.runs.dataset_flow.ordering import has_dataset_flow
 from grampus.ledger.runs.dataset_rows import (
     PUT_THROUGH_API,
     VersionKey,
@@ -111,8 +110,6 @@ def read_undone_runs(
     """Returns the runs that lose writes, in each dataset's order. The result is the same just
     before and after the datasets go back."""
     db = queries.database
-    if not has_dataset_flow(db):
-        return []
     workflows, lost = dict[str, str](), set[tuple[str, int]]()
     for each in reversals:
         for version, write in _read_lost(db, each).items():
@@ -128,8 +125,6 @@ def read_undone_runs(
 
 def read_undone_uploads(queries: RunQueries, reversals: Iterable[Reversal]) -> list[str]:
     """Returns the undone versions that no run has written, except those that only went back."""
-    if not has_dataset_flow(queries.database):
-        return []
     return [
         version_name(each.name, version)
         for each in reversals

@@ -7,7 +7,6 @@ from typing import NamedTuple
 
 from grampus.domain.access.visible import Visible
 from grampus.domain.flow.elements import task_index
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, DATASET_VERSION
 from grampus.ledger.runs.dataset_flow.drafts import find_atomic
 from grampus.ledger.runs.dataset_flow.inputs import read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
@@ -45,12 +44,9 @@ def find_cycle(
 ) -> str:
     """Returns the description of a cycle that ends at a dataset of `waiter`, or "". `awaited` has
     the runs for which tasks are waiting, including that one."""
-    if not queries.has_version(DATASET_VERSION):
-        return ""
     with queries.database.transaction():
         sql = "SELECT 1 FROM dataset_writer"
-        if queries.has_version(DATASET_FLOW_VERSION):
-            sql += " UNION ALL SELECT 1 FROM dataset_hold"
+        sql += " UNION ALL SELECT 1 FROM dataset_hold"
         if not queries.database.one(f"{sql} LIMIT 1") and not has_claims(queries.database):
             return ""
         paths = {waiter: f"{waiter.run}/{waiter.task}"}

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Set
 
-from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -22,7 +21,7 @@ def find_written(queries: RunQueries, names: Set[str]) -> set[str]:
 
 def has_undone_writes(queries: RunQueries, run: str) -> bool:
     """Returns True if an attempt of one of the run's writers has ended without success."""
-    return queries.has_version(DATASET_VERSION) and bool(
+    return bool(
         queries.database.one(
             "SELECT 1 FROM dataset_use u JOIN attempt a ON a.run = u.run AND a.task = u.idx"
             " WHERE u.run = ? AND u.writes"

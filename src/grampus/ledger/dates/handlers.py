@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import DATE_VERSION
 from grampus.ledger.dates.accepting import accept_ticks
 from grampus.ledger.dates.commands import AcceptTicks
 from grampus.ledger.dates.newest_dates import record_newest_dates
@@ -21,11 +20,10 @@ def record_dates(tx: RunTransaction, events: list[object]) -> None:
 
 
 DATES = Subject(
-    DATE_VERSION,
     commands={AcceptTicks: accept_ticks},
     wraps=[
         on_events(record_dates),
         around(delete_hidden, DeleteWorkflow),
     ],
 )
-RENAMES = Subject(DATE_VERSION, extends={ApplyWorkflow2: apply_renamed})
+RENAMES = Subject(extends={ApplyWorkflow2: apply_renamed})

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import COVERAGE_VERSION
 from grampus.ledger.dates.period_runs import ask_for_periods
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.succeeded_ticks.apply import ask_for_task, recount
@@ -42,15 +41,13 @@ def move_dates(tx: RunTransaction, at: int, old: str, new: str) -> None:
         for (task,) in db.query(sql, (asked,)):
             ask_for_periods(tx, other, task)
     _settle_shared_dates(tx, old, new)
-    has_windows = tx.version >= COVERAGE_VERSION
-    for table, column in (*_COLUMNS, *_WINDOW_COLUMNS) if has_windows else _COLUMNS:
+    for table, column in (*_COLUMNS, *_WINDOW_COLUMNS):
         change = f"SET {column} = {_renamed(column)} WHERE {_of_old(column)}"
         db.execute(f"UPDATE OR IGNORE {table} {change}", names)
     sql = f"SELECT {_renamed('name')} FROM data_name WHERE {_of_old('name')} ORDER BY name"
     for (name,) in db.query(sql, names):
         recount(tx, name)
-    if has_windows:
-        continue_schedules(tx, new)
+    continue_schedules(tx, new)
 
 
 def _settle_shared_dates(tx: RunTransaction, old: str, new: str) -> None:

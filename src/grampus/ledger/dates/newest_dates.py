@@ -6,17 +6,16 @@ from collections.abc import Iterable
 
 from grampus.domain.run import RunState
 from grampus.ledger.alerts.raising import raise_alert
-from grampus.ledger.apply_versions import DATE_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import RunFinished
-from grampus.ledger.runs.failing import EndedRun, NewestDate, no_trial, read_recorded, search_runs
+from grampus.ledger.runs.failing import NO_TRIAL, EndedRun, NewestDate, read_recorded, search_runs
 from grampus.ledger.runs.former_names import PRESENT_NAME
 
 _FINISHED = f"""
 SELECT w.name, min(tick, created), seq, {", ".join(f"n.{each}" for each in NewestDate._fields)}
 FROM run CROSS JOIN workflow w ON w.name = {PRESENT_NAME}
 LEFT JOIN newest_date n ON n.workflow = w.name
-WHERE id = ? AND NOT w.has_endpoint AND {no_trial(DATE_VERSION)}
+WHERE id = ? AND NOT w.has_endpoint AND {NO_TRIAL}
 """
 _PUT = "INSERT OR REPLACE INTO newest_date VALUES (?, ?, ?, ?, ?, ?)"
 

@@ -11,12 +11,11 @@ from typing import NamedTuple
 from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.schedules.periods import QUARTER
-from grampus.ledger.apply_versions import DATE_VERSION
 from grampus.ledger.runs.apply.datasets.date_versions import hand_on
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import find_atomic
 from grampus.ledger.runs.events import RunFinished, RunRetried, RunSubmitted, TaskFinished
-from grampus.ledger.runs.failing import no_trial
+from grampus.ledger.runs.failing import NO_TRIAL
 from grampus.ledger.runs.former_names import PRESENT_NAME, lives_of
 from grampus.ledger.runs.views import AS_IN_RUN
 from grampus.ledger.succeeded_ticks.apply import MAX_TICKS
@@ -26,18 +25,17 @@ from grampus.ledger.succeeded_ticks.events import DataWritten
 ACTIVE, DONE, UNDONE = "active", "done", "undone"
 #: When a period first asks for a name, this many of the newest runs are recorded.
 ASKED_RUNS = 3_000
-_IS_REAL = no_trial(DATE_VERSION)
 _COLUMNS = "run.id, run.workflow, run.version, run.tick, run.state"
 #: The CASE defers the search for trials until a name has matched.
 _ASKED = f"""
 SELECT p.workflow, p.task, {_COLUMNS} FROM run CROSS JOIN period_name p
-WHERE run.id = ? AND p.workflow = {PRESENT_NAME} AND CASE WHEN p.workflow != '' THEN {_IS_REAL} END
+WHERE run.id = ? AND p.workflow = {PRESENT_NAME} AND CASE WHEN p.workflow != '' THEN {NO_TRIAL} END
 ORDER BY p.task
 """
 _RETAINED = f"""
 SELECT {_COLUMNS} FROM (SELECT id, workflow, version, tick, state, ended, seq FROM run
     WHERE workflow = ? ORDER BY seq DESC LIMIT {ASKED_RUNS}) run
-WHERE version > ? AND version <= ? AND {_IS_REAL} ORDER BY ended NULLS LAST, seq
+WHERE version > ? AND version <= ? AND {NO_TRIAL} ORDER BY ended NULLS LAST, seq
 """
 #: For the same tick, a run takes over when it begins, or succeeds after the other has ended.
 PUT = f"""

@@ -8,8 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.domain.access.visible import Visible
-from grampus.ledger.apply_versions import LINK_VERSION
-from grampus.ledger.runs.former_names import has_dates, lives_of, present_name
+from grampus.ledger.runs.former_names import lives_of, present_name
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
@@ -42,7 +41,7 @@ def read_note(db: Database, workflow: str) -> str:
         "SELECT text FROM date_note n JOIN workflow w ON w.name = n.workflow"
         " AND w.version = n.version WHERE n.workflow = ?"
     )
-    return (db.value(sql, (workflow,)) or "") if has_dates(db) else ""
+    return db.value(sql, (workflow,)) or ""
 
 
 def list_failed_backfills(
@@ -50,8 +49,6 @@ def list_failed_backfills(
 ) -> list[FailedBackfill]:
     """Returns those that have stopped with dates which are still failed, the newest first.
     `failing` has the tick of each failing workflow's run."""
-    if not queries.has_version(LINK_VERSION):
-        return []
     db, found = queries.database, []
     seen = {workflow: {tick} for workflow, tick in failing.items()}
     rows = db.query(_FAILED.format(visible.sql("workflow")), (MAX_BACKFILLS,))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import name_range
-from grampus.ledger.apply_versions import DATE_VERSION, KEPT_EVENT_VERSION
+from grampus.ledger.apply_versions import DATE_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dates.moved_rows import hand_over_pins, move_dates
 from grampus.ledger.dates.pruning import count_dates, pruned_by, set_note
@@ -138,12 +138,11 @@ def _take_unprocessed(tx: RunTransaction, former: str, schedule: str) -> None:
         " AND topic = (SELECT topic FROM topic_schedule WHERE schedule = ?2)",
         (former, schedule),
     )
-    if tx.version >= KEPT_EVENT_VERSION:
-        db.execute("UPDATE event_group_run SET schedule = ? WHERE schedule = ?", (schedule, former))
-        sql = "UPDATE OR IGNORE kept_tick SET schedule = ? WHERE schedule = ?"
-        db.execute(sql, (schedule, former))
-        recount(tx, former)
-        recount(tx, schedule)
+    db.execute("UPDATE event_group_run SET schedule = ? WHERE schedule = ?", (schedule, former))
+    sql = "UPDATE OR IGNORE kept_tick SET schedule = ? WHERE schedule = ?"
+    db.execute(sql, (schedule, former))
+    recount(tx, former)
+    recount(tx, schedule)
 
 
 def _record_name(tx: RunTransaction, old: str, new: str) -> None:

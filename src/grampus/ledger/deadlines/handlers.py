@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import DEADLINE_VERSION
 from grampus.ledger.deadlines import apply
 from grampus.ledger.deadlines.commands import PassDeadline, PassRunDeadline, PlanDeadline
 from grampus.ledger.deadlines.observe import update_deadlines
 from grampus.ledger.subject import Subject, on_events
 
 DEADLINES = Subject(
-    DEADLINE_VERSION,
     commands={
         PlanDeadline: apply.plan_deadline,
         PassDeadline: apply.pass_deadline,

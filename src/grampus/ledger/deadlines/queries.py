@@ -6,7 +6,6 @@ from __future__ import annotations
 from grampus.domain.definition.deadline import moments_of, zone_of_deadline
 from grampus.domain.schedules.schedule import is_planned
 from grampus.domain.schedules.schedule_names import find_schedule, workflow_of
-from grampus.ledger.apply_versions import DEADLINE_VERSION
 from grampus.ledger.deadlines.views import Deadlines, DeadlineView, RunDue
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -21,8 +20,6 @@ def read_deadlines(queries: RunQueries, passed: int | None = None) -> Deadlines:
 
     With `passed`, a time in wall ms, the result has no workflows whose moment is later. Their
     definitions are not read, because there can be thousands."""
-    if not queries.has_version(DEADLINE_VERSION):
-        return Deadlines()
     db = queries.database
     with db.transaction():
         workflows = []

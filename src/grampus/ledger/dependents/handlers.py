@@ -6,8 +6,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from grampus.ledger.apply_versions import LINK_VERSION, RERUN_VERSION
-from grampus.ledger.backfills.apply import answer_without_start, insert_backfill, start_backfill
+from grampus.ledger.backfills.apply import answer_without_start, insert_backfill
 from grampus.ledger.backfills.commands import StartRepair
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dependents.commands import (
@@ -79,10 +78,7 @@ def _start_listed(
     tx: RunTransaction, start: StartRepair, ticks: Sequence[DependentTick], cause: str
 ) -> None:
     """Its range may overlap that of its cause, if a workflow waits for its own earlier ticks."""
-    if tx.version >= LINK_VERSION:
-        insert_backfill(tx, start)
-    else:
-        start_backfill(tx, start)
+    insert_backfill(tx, start)
     tx.db.execute("UPDATE backfill SET cause = ? WHERE id = ?", (cause, start.backfill))
     tx.db.executemany(
         "INSERT INTO backfill_dependent VALUES (?, ?, ?, ?, ?, ?)",
@@ -93,5 +89,5 @@ def _start_listed(
     )
 
 
-DEPENDENTS = Subject(RERUN_VERSION, contains={WithDependents: apply_with_dependents})
-OUTDATED = Subject(LINK_VERSION, commands={RepairOutdated: repair_outdated})
+DEPENDENTS = Subject(contains={WithDependents: apply_with_dependents})
+OUTDATED = Subject(commands={RepairOutdated: repair_outdated})

@@ -7,7 +7,6 @@ from collections.abc import Collection, Iterable
 
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.datasets.latest import written_by
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION
 from grampus.ledger.datasets.users import find_users
 from grampus.ledger.deployments.queries import source_of, version_before
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -35,8 +34,6 @@ def is_joining(queries: RunQueries, run: str, workflow: str, dataset: str) -> bo
     """Returns True if this run is its workflow's first to write a dataset that only other projects
     have written. A sub-run counts as part of its parent."""
     db = queries.database
-    if not queries.has_version(DATASET_FLOW_VERSION):
-        return False
     for table in ("dataset_write WHERE", "dataset_version WHERE trial = '' AND"):
         if db.one(f"SELECT 1 FROM {table} name = ? AND workflow = ? LIMIT 1", (dataset, workflow)):
             return False

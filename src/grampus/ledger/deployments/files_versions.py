@@ -6,7 +6,6 @@ In format 2, every edit gives each workflow a version, which would keep its bund
 from __future__ import annotations
 
 from grampus.domain.definition.file_changes import differs_beyond_files
-from grampus.ledger.apply_versions import SAME_BYTES_VERSION
 from grampus.ledger.runs.apply.rows.callee_rows import is_callee
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
@@ -32,7 +31,7 @@ def _without_bundle(tx: RunTransaction, name: str, version: int) -> bytes:
 def _differs(tx: RunTransaction, name: str, before: int, version: int) -> bool:
     """Avoids decoding the two, unless a line in `requires` may have a hash of the files."""
     old, new = _without_bundle(tx, name, before), _without_bundle(tx, name, version)
-    if old == new or (tx.version >= SAME_BYTES_VERSION and b'"requires"' not in new):
+    if old == new or (b'"requires"' not in new):
         return old != new
     return differs_beyond_files(tx.definition(name, before), tx.definition(name, version))
 

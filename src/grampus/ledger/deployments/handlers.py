@@ -15,13 +15,6 @@ from msgspec import UNSET
 
 from grampus.ledger.access import audit
 from grampus.ledger.alerts.commands import RUN_CHANNEL
-from grampus.ledger.apply_versions import (
-    ANCESTRY_VERSION,
-    DATE_VERSION,
-    DEPLOYMENT_VERSION,
-    FILE_DATE_VERSION,
-    SOURCE_HISTORY_VERSION,
-)
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dates import pruning
 from grampus.ledger.deployments import files_versions, guards, history, origins, restoring, settings
@@ -77,8 +70,7 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
     if not deployment.members:
         return Outcome([], [], ["a deployment needs at least one workflow or service"])
     columns = "number, commit_id, committed_at"
-    if tx.version >= ANCESTRY_VERSION:
-        columns += ", earlier"
+    columns += ", earlier"
     row = db.one(f"SELECT {columns} FROM source WHERE name = ?", (source,))
     last = guards.Deployed(*(row or ()))
     declared = {member.name for member in deployment.members}
@@ -120,7 +112,7 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
     )
     if has_changed:
         refusals += [*guards.check_order(deployment, last), *guards.check_age(deployment, last)]
-    if has_changed and tx.version >= SOURCE_HISTORY_VERSION:
+    if has_changed:
         _remember(tx, source, last, replaced, others, published)
     if has_changed or guards.is_newer(deployment, last):
         checkout = deployment.checkout
@@ -129,9 +121,8 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
             " VALUES (?, ?, ?, ?)",
             (source, last.number + has_changed, checkout.commit, checkout.committed_at),
         )
-        if tx.version >= ANCESTRY_VERSION:
-            earlier = guards.earlier_commits(deployment, last)
-            db.execute("UPDATE source SET earlier = ? WHERE name = ?", (earlier, source))
+        earlier = guards.earlier_commits(deployment, last)
+        db.execute("UPDATE source SET earlier = ? WHERE name = ?", (earlier, source))
     return Outcome(members, others, refusals)
 
 
@@ -253,7 +244,7 @@ def _publish(
             origins.copy_origin(tx, name, version, deployment.restores[len(results)])
         elif created:
             origins.store_origin(tx, name, version, source, file, deployment.checkout)
-            if deployment.is_whole is True and before and tx.version >= ANCESTRY_VERSION:
+            if deployment.is_whole is True and before:
                 files_versions.on_new_version(tx, name, before, version)
         results.append(Published(version, created, before, changes))
     return results
@@ -288,7 +279,7 @@ def _prune(
             handlers[DeleteService](tx, DeleteService(at, name, deployment.by))
             yield Changed("service", name, "pruned")
         elif not isinstance(_delete(handlers, tx, at, name, deployment.source), Refusal):
-            dates = pruning.count_dates(tx, name) if tx.version >= DATE_VERSION else ""
+            dates = pruning.count_dates(tx, name)
             note = (
                 dates and f"it gets its {dates} back if you deploy it again, or set `renamed_from`"
             )
@@ -302,9 +293,7 @@ def _prune(
 
 
 def _delete(handlers: Handlers, tx: RunTransaction, at: int, name: str, source: str) -> object:
-    if tx.version >= DATE_VERSION:
-        return pruning.prune(handlers, tx, at, name, source)
-    return handlers[DeleteWorkflow](tx, DeleteWorkflow(at, name))
+    return pruning.prune(handlers, tx, at, name, source)
 
 
 def _why_not_pruned(tx: RunTransaction, name: str) -> str:
@@ -349,12 +338,9 @@ def record_file_changes(tx: RunTransaction, command: RecordFileChanges) -> str:
     return "recorded"
 
 
-FILE_DATES = Subject(FILE_DATE_VERSION, commands={RecordFileChanges: record_file_changes})
+FILE_DATES = Subject(commands={RecordFileChanges: record_file_changes})
 SOURCES = Subject(
-    DEPLOYMENT_VERSION,
     commands={RecordOrigin: origins.record_origin},
     wraps=[after(forget_member, DeleteWorkflow, DeleteService), after(forget_pause, PauseWorkflow)],
 )
-DEPLOYMENTS = Subject(
-    DEPLOYMENT_VERSION, contains={Deploy: deploy, RollBackWorkflow: origins.roll_back_workflow}
-)
+DEPLOYMENTS = Subject(contains={Deploy: deploy, RollBackWorkflow: origins.roll_back_workflow})

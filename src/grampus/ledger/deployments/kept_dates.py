@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from grampus.ledger.apply_versions import DATE_VERSION
 from grampus.ledger.dates.pruning import count_dates, pruned_by, reveal, set_note
 from grampus.ledger.dates.queries import read_note
 from grampus.ledger.dates.renaming import find_obstacle, find_old_name, live_version, rename
@@ -26,7 +25,7 @@ class KeptDates:
         #: The same for renames that are undone, by a rollback or by reverting their commit.
         self._undone: dict[str, str] = {}
         self._revealed: set[str] = set()
-        for member in deployment.members if tx.version >= DATE_VERSION else ():
+        for member in deployment.members:
             if isinstance(member, ApplyService):
                 continue
             if pruned_by(tx, member.name) == deployment.source:
@@ -34,7 +33,7 @@ class KeptDates:
                 self._revealed.add(member.name)
             if (old := find_old_name(tx, member)) and not find_heir(tx.db, old):
                 self._add_rename(old, member.name)
-        for member in deployment.members if tx.version >= DATE_VERSION else ():
+        for member in deployment.members:
             heir = None if isinstance(member, ApplyService) else find_heir(tx.db, member.name)
             if heir is None or heir in self.renamed or heir in self._undone:
                 continue
@@ -60,7 +59,7 @@ class KeptDates:
     def finish(self, handlers: Handlers, at: int, results: Sequence[Published | str]) -> None:
         """Adds to each result what has happened to its dates."""
         tx = self._tx
-        if tx.version < DATE_VERSION or any(isinstance(each, str) for each in results):
+        if any(isinstance(each, str) for each in results):
             return
         for heir, name in self._undone.items():
             if not find_heir(tx.db, heir):  # Its own `renamed_from` may have done it.

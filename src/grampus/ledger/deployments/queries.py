@@ -5,12 +5,6 @@ from __future__ import annotations
 from msgspec import Struct
 
 from grampus.domain.access.visible import Visible
-from grampus.ledger.apply_versions import (
-    ANCESTRY_VERSION,
-    BOUND_CALL_VERSION,
-    DEPLOYMENT_VERSION,
-    TRIAL_VERSION,
-)
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -42,12 +36,10 @@ class SourceView(Struct, frozen=True):
 
 def read_origins(queries: RunQueries, name: str, first: int, last: int) -> dict[int, OriginView]:
     """Returns the origins of these versions of a workflow, as far as they are known."""
-    if not queries.has_version(DEPLOYMENT_VERSION):
-        return {}
     marked = (
         "EXISTS (SELECT 1 FROM files_version WHERE workflow = o.workflow AND version = o.version)"
     )
-    files_only = marked if queries.has_version(ANCESTRY_VERSION) else "0"
+    files_only = marked
     rows = queries.database.query(
         "SELECT version, source, file, commit_id, branch, author, message, committed_at, dirty,"
         f" restored, {files_only} FROM version_origin o"
@@ -63,11 +55,8 @@ def read_origin(queries: RunQueries, name: str, version: int) -> OriginView | No
 
 def list_tried_without_origin(queries: RunQueries, run: str) -> list[tuple[str, int]]:
     """Returns the name and version of the definitions that a trial has brought along."""
-    if not queries.has_version(DEPLOYMENT_VERSION):
-        return []
     used = "SELECT workflow, version FROM run WHERE id = ?1"
-    if queries.has_version(BOUND_CALL_VERSION):
-        used += " UNION SELECT callee, callee_version FROM run_callee WHERE run = ?1"
+    used += " UNION SELECT callee, callee_version FROM run_callee WHERE run = ?1"
     return queries.database.query(
         f"SELECT name, version FROM workflow_version v WHERE (name, version) IN ({used}) AND trial"
         " AND NOT EXISTS (SELECT 1 FROM version_origin o"
@@ -78,8 +67,6 @@ def list_tried_without_origin(queries: RunQueries, run: str) -> list[tuple[str, 
 
 def read_source(queries: RunQueries, name: str, visible: Visible) -> SourceView:
     """Returns a source with the members that the caller may see. An unknown source has none."""
-    if not queries.has_version(DEPLOYMENT_VERSION):
-        return SourceView(name)
     db = queries.database
     with db.transaction():
         row = db.one("SELECT number, commit_id FROM source WHERE name = ?", (name,))
@@ -96,15 +83,13 @@ def read_source(queries: RunQueries, name: str, visible: Visible) -> SourceView:
 
 def source_of(queries: RunQueries, name: str) -> str:
     """Returns the source to which a workflow belongs, or ""."""
-    if not queries.has_version(DEPLOYMENT_VERSION):
-        return ""
     sql = "SELECT source FROM source_member WHERE workflow = ?"
     return queries.database.value(sql, (name,)) or ""
 
 
 def version_before(queries: RunQueries, name: str, version: int) -> int | None:
     """Returns the newest version below `version` that is not a trial."""
-    published = " AND NOT trial" if queries.has_version(TRIAL_VERSION) else ""
+    published = " AND NOT trial"
     found: int | None = queries.database.value(
         f"SELECT max(version) FROM workflow_version WHERE name = ? AND version < ?{published}",
         (name, version),

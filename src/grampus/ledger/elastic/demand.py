@@ -13,7 +13,6 @@ from grampus.domain.resources.booking import WHOLE_GPU, is_booked
 from grampus.domain.resources.demand import Demand, Work, WorkerSize, estimate_demand
 from grampus.domain.resources.needs import Needs, needs_of
 from grampus.domain.workflow import Task
-from grampus.ledger.apply_versions import ELASTIC_VERSION, SERVICE_VERSION
 from grampus.ledger.quotas.queries import list_quotas
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.measures import read_held_datasets, read_pools, read_ready
@@ -46,12 +45,10 @@ def read_demand(queries: RunQueries, now: int) -> dict[str, Demand]:
 def _read_sizes(queries: RunQueries) -> dict[str, WorkerSize]:
     """A new worker will be like the last ephemeral one, or else like the largest present one."""
     db, sizes = queries.database, {}
-    if queries.has_version(SERVICE_VERSION):
-        for group, slots, endpoints, memory, cpu in db.query(_LARGEST):
-            sizes[group] = WorkerSize(slots, endpoints, memory or None, memory or None, cpu or None)
-    if queries.has_version(ELASTIC_VERSION):
-        for group, size in db.query("SELECT grp, size FROM worker_size"):
-            sizes[group] = msgspec.json.decode(size, type=WorkerSize)
+    for group, slots, endpoints, memory, cpu in db.query(_LARGEST):
+        sizes[group] = WorkerSize(slots, endpoints, memory or None, memory or None, cpu or None)
+    for group, size in db.query("SELECT grp, size FROM worker_size"):
+        sizes[group] = msgspec.json.decode(size, type=WorkerSize)
     return sizes
 
 

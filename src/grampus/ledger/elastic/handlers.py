@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.run import AttemptState
-from grampus.ledger.apply_versions import ELASTIC_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.elastic.commands import DeleteSessions, ForgetWorker, SetLeaving, SetWorkerSize
 from grampus.ledger.elastic.queries import UNUSED_SESSION, ephemeral_name, has_vanished, read_drain
@@ -92,7 +91,6 @@ def remember_drain(tx: RunTransaction, command: DrainWorker, answer: object) -> 
 
 
 EPHEMERAL = Subject(
-    ELASTIC_VERSION,
     commands={
         DeleteSessions: delete_sessions,
         SetWorkerSize: set_worker_size,
@@ -103,4 +101,4 @@ EPHEMERAL = Subject(
         after(remember_drain, DrainWorker),
     ],
 )
-LEAVING = Subject(ELASTIC_VERSION, contains={SetLeaving: set_leaving, ForgetWorker: forget_worker})
+LEAVING = Subject(contains={SetLeaving: set_leaving, ForgetWorker: forget_worker})

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from grampus.domain.cluster.lease import KEEP
-from grampus.ledger.apply_versions import ELASTIC_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
@@ -79,6 +78,4 @@ def list_newest_workers(db: Database) -> list[tuple[str, int, bytes | None]]:
 
 
 def list_reusable_tokens(queries: RunQueries) -> set[str]:
-    if not queries.has_version(ELASTIC_VERSION):
-        return set()
     return {id for (id,) in queries.database.query("SELECT id FROM join_token WHERE reusable")}

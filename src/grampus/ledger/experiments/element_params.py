@@ -5,14 +5,11 @@ from __future__ import annotations
 import msgspec
 
 from grampus.domain.flow.elements import FIRST_ELEMENT
-from grampus.ledger.apply_versions import ELEMENT_PARAMS_VERSION, SWEEP_PARAMS_VERSION
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.map_pieces import nth_item, read_item_json, read_piece
+from grampus.ledger.runs.map_pieces import read_item_json
 
-#: Apply version 10 leaves out larger elements.
-_OLD_MAX_BYTES = 16 * 1024
 _NO_PARAMS = (
     "some trials have no params in their experiment, because their elements hold too much data."
     " Pass only the settings in each element, and the data as another argument"
@@ -22,9 +19,6 @@ _NO_PARAMS = (
 def trial_values(tx: RunTransaction, graph: Graph, run: str, index: int, params: bytes) -> bytes:
     """Returns JSON, or nothing if the task is no trial. `params` are those of its run."""
     db = tx.db
-    if tx.version < SWEEP_PARAMS_VERSION:
-        piece = read_piece(db, run, index) if tx.version >= ELEMENT_PARAMS_VERSION else None
-        return nth_item(*piece, _OLD_MAX_BYTES) if piece else b""
     if (item := read_item_json(db, run, index)) is not None:
         if not item:
             add_warning(tx, run, _NO_PARAMS, index=index, counts=False)

@@ -14,9 +14,7 @@ from grampus.domain.access.visible import runs_private_note
 from grampus.domain.run import AttemptState
 from grampus.ledger.access.rows import has_users
 from grampus.ledger.apply_versions import (
-    EXPERIMENT_VERSION,
     PRIVATE_RUN_VERSION,
-    SWEEP_PARAMS_VERSION,
 )
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.commands import Refusal
@@ -127,7 +125,7 @@ def note_curves(tx: RunTransaction, command: ReportAttempt2, answer: object) -> 
     summary, key = command.summary, (command.session, command.n)
     if summary is None or not (summary.metrics or summary.params):
         # A trial whose MLflow run has only files or tags still needs its params.
-        if tx.version >= SWEEP_PARAMS_VERSION and _has_succeeded_with_mlflow(tx, key):
+        if _has_succeeded_with_mlflow(tx, key):
             _add_attempt(tx, key, b"", Stage.KEPT)
         return
     # A lost attempt can still report.
@@ -167,7 +165,7 @@ def _add_attempt(tx: RunTransaction, key: AttemptKey, summary: bytes, stage: Sta
         graph = tx.graph(workflow, version)
         if values := trial_values(tx, graph, run, index, params):
             params = b"[%b,%b]" % (params, values)
-        elif not summary and state == AttemptState.SUCCEEDED and tx.version >= SWEEP_PARAMS_VERSION:
+        elif not summary and state == AttemptState.SUCCEEDED:
             return
         task = graph.label(index)
         tx.db.execute(
@@ -197,12 +195,10 @@ def drop_curves(tx: RunTransaction, command: DropCurves) -> None:
 
 
 CURVES = Subject(
-    EXPERIMENT_VERSION,
     commands={KeepCurves: keep_curves, DropCurves: drop_curves},
     wraps=[after(note_curves, ReportAttempt2), on_events(note_interruptions)],
 )
 EXPERIMENTS = Subject(
-    EXPERIMENT_VERSION,
     commands={
         FoldExperiments: fold_experiments,
         PutArtifact: put_artifact,

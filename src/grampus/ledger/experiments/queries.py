@@ -5,7 +5,6 @@ from __future__ import annotations
 from msgspec import Struct
 
 from grampus.domain.model import ModelFile
-from grampus.ledger.apply_versions import EXPERIMENT_VERSION
 from grampus.ledger.approvals.queries import find_starters
 from grampus.ledger.deployments.queries import OriginView, read_origin
 from grampus.ledger.experiments.commands import AttemptKey, Change, Stage
@@ -101,8 +100,6 @@ def read_artifacts(queries: RunQueries, path: str, limit: int) -> list[ModelFile
 
 def list_curves(queries: RunQueries, stage: Stage, skip: int = 0) -> list[Curves]:
     """Returns the oldest attempts at a stage."""
-    if not queries.has_version(EXPERIMENT_VERSION):
-        return []
     rows = queries.database.query(
         "SELECT * FROM experiment_curve WHERE stage = ? ORDER BY ended LIMIT ? OFFSET ?",
         (stage.value, PAGE, skip),
@@ -112,16 +109,12 @@ def list_curves(queries: RunQueries, stage: Stage, skip: int = 0) -> list[Curves
 
 def find_stream(queries: RunQueries, attempt: AttemptKey) -> str:
     """Returns the blob with the metrics stream of an attempt, or ""."""
-    if not queries.has_version(EXPERIMENT_VERSION):
-        return ""
     sql = "SELECT hash FROM experiment_curve WHERE session = ? AND n = ?"
     return queries.database.value(sql, attempt) or ""
 
 
 def list_expired_curves(queries: RunQueries, before: int) -> list[AttemptKey]:
     """Returns attempts that ended before a time, and whose run has added no model."""
-    if not queries.has_version(EXPERIMENT_VERSION):
-        return []
     return queries.database.query(
         "SELECT session, n FROM experiment_curve WHERE stage IN (?, ?) AND ended < ?"
         f" AND run NOT IN ({_MODEL_RUNS}) LIMIT ?",

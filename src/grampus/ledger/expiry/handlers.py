@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from grampus.ledger.alerts.raising import find_channels, write_alert
 from grampus.ledger.alerts.subjects import EXPIRY
-from grampus.ledger.apply_versions import EXPIRY_VERSION
 from grampus.ledger.expiry.commands import (
     PublishAuthority,
     RecordSnapshot,
@@ -45,7 +44,6 @@ def _set(tx: RunTransaction, key: str, value: int | bytes) -> None:
 
 
 EXPIRIES = Subject(
-    EXPIRY_VERSION,
     commands={
         ReportExpiry: report_expiry,
         RecordSnapshot: record_snapshot,

@@ -6,29 +6,26 @@ from typing import Any
 
 from grampus.domain.cluster.expiry import Expiring, SnapshotRule
 from grampus.ledger.alerts.queries import list_mutes, list_rules
-from grampus.ledger.apply_versions import ACCESS_VERSION, ELASTIC_VERSION, EXPIRY_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
 def list_expiring_tokens(queries: RunQueries, now: int) -> list[Expiring]:
     """Returns the valid tokens that programs depend on: API tokens and reusable join tokens."""
     db, found = queries.database, list[Expiring]()
-    if queries.has_version(ACCESS_VERSION):
-        found += (
-            Expiring("token", f"{person}/{label}", created, expires, id)
-            for id, person, label, created, expires in db.query(
-                "SELECT id, person, label, created, expires FROM api_token"
-                " WHERE kind = 'token' AND ended IS NULL AND expires > ?",
-                (now,),
-            )
+    found += (
+        Expiring("token", f"{person}/{label}", created, expires, id)
+        for id, person, label, created, expires in db.query(
+            "SELECT id, person, label, created, expires FROM api_token"
+            " WHERE kind = 'token' AND ended IS NULL AND expires > ?",
+            (now,),
         )
-    if queries.has_version(ELASTIC_VERSION):
-        found += (
-            Expiring("join-token", id, created, expires, id)
-            for id, created, expires in db.query(
-                "SELECT id, created, expires FROM join_token WHERE reusable AND expires > ?", (now,)
-            )
+    )
+    found += (
+        Expiring("join-token", id, created, expires, id)
+        for id, created, expires in db.query(
+            "SELECT id, created, expires FROM join_token WHERE reusable AND expires > ?", (now,)
         )
+    )
     return found
 
 
@@ -47,8 +44,6 @@ def read_authority(queries: RunQueries) -> bytes:
 
 def has_unreported(queries: RunQueries, key: str, now: int) -> bool:
     """Returns True if `ReportExpiry` with this key would raise an alert."""
-    if not queries.has_version(EXPIRY_VERSION):
-        return False
     if any(mute.scope == "*" for mute in list_mutes(queries, now)):
         return False
     told = queries.database.query("SELECT channel FROM expiry_notice WHERE key = ?", (key,))

@@ -10,7 +10,6 @@ from typing import Any
 
 from grampus.domain.schedules.schedule_names import name_range, schedules_of, workflow_of
 from grampus.domain.workflow import Wait, Workflow
-from grampus.ledger.apply_versions import KEPT_EVENT_VERSION, LINK_VERSION, RERUN_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dates.period_runs import ask_for_periods
 from grampus.ledger.following.commands import FireFollower
@@ -61,8 +60,7 @@ def fire_follower(tx: RunTransaction, command: FireFollower) -> str | Refusal:
         )
         if isinstance(outcome, Refusal):
             return outcome
-        if tx.version >= KEPT_EVENT_VERSION:
-            note_outcome(tx, command.at, schedule, command.tick, outcome)
+        note_outcome(tx, command.at, schedule, command.tick, outcome)
         answer = outcome.kind
     db.execute("UPDATE follower SET seen = ? WHERE schedule = ?", (command.revision, schedule))
     return answer
@@ -73,10 +71,10 @@ def _start(tx: RunTransaction, command: FireFollower, tick: int, paused: str) ->
     name = command.schedule
     if tx.db.one("SELECT 1 FROM tick WHERE workflow = ? AND tick = ?", (name, tick)) is not None:
         return Outcome("known")
-    if tx.version >= RERUN_VERSION and tx.db.one(_REPAIRED, (tick, name)) is not None:
+    if tx.db.one(_REPAIRED, (tick, name)) is not None:
         return Outcome("known")
     values = name_in_data(name), tick, workflow_of(name), name
-    if tx.version >= LINK_VERSION and tx.db.one(_BACKFILLED, values) is not None:
+    if tx.db.one(_BACKFILLED, values) is not None:
         return Outcome("known")
     if paused:
         outcome: Outcome | Refusal = Outcome("paused", paused)

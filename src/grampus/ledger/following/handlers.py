@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from grampus.ledger.apply_versions import FOLLOWING_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.following.apply import ask_for_tasks, fire_follower, follow_workflows
 from grampus.ledger.following.commands import FireFollower
@@ -29,7 +28,6 @@ def update_followed(tx: RunTransaction, command: Any, answer: object) -> None:
 
 
 FOLLOWING = Subject(
-    FOLLOWING_VERSION,
     commands={FireFollower: fire_follower},
     wraps=[
         after(update_followed, ApplyWorkflow, ApplyWorkflow2, DeleteWorkflow),

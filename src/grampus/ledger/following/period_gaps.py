@@ -10,12 +10,11 @@ from grampus.domain.flow.elements import task_index
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.schedules.periods import QUARTER, Span, clock_reading
 from grampus.domain.workflow import StartWorkflow, Task
-from grampus.ledger.apply_versions import DATE_VERSION
 from grampus.ledger.dates.period_runs import UNDONE
 from grampus.ledger.following.tick_history import TickHistory
 from grampus.ledger.runs.dag_rows import NEVER_RESUMED
 from grampus.ledger.runs.dataset_flow.drafts import find_atomic
-from grampus.ledger.runs.failing import no_trial
+from grampus.ledger.runs.failing import NO_TRIAL
 from grampus.ledger.runs.former_names import lives_of, present_name
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
@@ -28,7 +27,7 @@ FROM run LEFT JOIN run_tick t ON t.run = id LEFT JOIN origin o ON o.run = id
 """
 _IN_PERIOD = f"""{_RUN}
 WHERE run.workflow = ? AND +version > ? AND +version <= ? AND run.tick BETWEEN ? AND ?
-AND {no_trial(DATE_VERSION)}
+AND {NO_TRIAL}
 """
 _UNDONE = f"""
 SELECT tick, run FROM period_run
@@ -108,7 +107,7 @@ class PeriodGaps:
         own = {id for (id,) in self._db.query(f"{_LINE} SELECT id FROM line", (waiting,))}
         for id, workflow, version in self._db.query(
             f"SELECT id, workflow, version FROM run WHERE state IN ({_ACTIVE})"
-            f" AND tick BETWEEN ? AND ? AND {no_trial(DATE_VERSION)}",
+            f" AND tick BETWEEN ? AND ? AND {NO_TRIAL}",
             (self._period.first, self._period.last),
         ):
             if id not in own and self._calls_in(workflow, version):
@@ -217,7 +216,7 @@ class PeriodGaps:
     def _is_repeated(self, run: PeriodRun) -> bool:
         """A rerun takes a run's place, and so does a later success of the same work."""
         sql = "SELECT 1 FROM rerun CROSS JOIN run ON id = run WHERE source = ?"
-        if self._db.one(f"{sql} AND {no_trial(DATE_VERSION)}", (run.id,)):
+        if self._db.one(f"{sql} AND {NO_TRIAL}", (run.id,)):
             return True
         is_caller_repaired = self._db.value(_IS_CALLER_REPAIRED, (run.id,))
         has_date = is_caller_repaired is not None

@@ -10,7 +10,6 @@ from grampus.domain.schedules.following import Period, period_of, planned_in
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.schedules.window import Window, followed_window, tick_sources, window_at
 from grampus.domain.workflow import Schedule
-from grampus.ledger.apply_versions import FOLLOWING_VERSION, KEPT_EVENT_VERSION, WINDOW_VERSION
 from grampus.ledger.following.apply import UNSEEN
 from grampus.ledger.following.views import Plan, Progress, Step
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -24,11 +23,8 @@ _REPLAYED = "SELECT tick, run FROM kept_tick WHERE schedule = {} AND is_due = 1"
 def waiting_followers(queries: RunQueries) -> list[str]:
     """Returns the schedules that have not processed all successes of the workflows that they
     follow."""
-    if not queries.has_version(FOLLOWING_VERSION):
-        return []
     waits = f"EXISTS (SELECT 1 {UNSEEN.replace('f.schedule = ?', 'f.schedule = g.schedule')})"
-    if queries.has_version(KEPT_EVENT_VERSION):
-        waits += f" OR EXISTS ({_REPLAYED.format('g.schedule')})"
+    waits += f" OR EXISTS ({_REPLAYED.format('g.schedule')})"
     found = queries.database.query(f"SELECT schedule FROM follower g WHERE {waits} ORDER BY 1")
     return [schedule for (schedule,) in found]
 
@@ -42,9 +38,8 @@ def plan_follower(queries: RunQueries, schedule: str, limit: int) -> Plan | None
         seen = db.value("SELECT seen FROM follower WHERE schedule = ?", (schedule,))
         if view is None or seen is None:
             return None
-        if queries.has_version(KEPT_EVENT_VERSION):
-            if replayed := db.one(f"{_REPLAYED.format('?')} ORDER BY event LIMIT 1", (schedule,)):
-                return Plan(view, seen, (Step(seen, *replayed),))
+        if replayed := db.one(f"{_REPLAYED.format('?')} ORDER BY event LIMIT 1", (schedule,)):
+            return Plan(view, seen, (Step(seen, *replayed),))
         rows = db.query(
             f"SELECT d.revision, d.tick, d.run {UNSEEN} ORDER BY d.revision LIMIT ?",
             (schedule, limit),
@@ -70,17 +65,12 @@ def read_windows(queries: RunQueries, plan: Plan) -> dict[int, Window]:
     sources = tick_sources(graph.workflow, name, partial(newest_version, queries))
     windows = {}
     for step in plan.steps:
-        if has_passed_windows(queries, schedule) and (earlier := find_window(queries, step.after)):
+        if schedule.per is None and (earlier := find_window(queries, step.after)):
             windows[step.revision] = followed_window(earlier, name, schedule)
         elif step.tick is not None:
             usual = window_at(sources, step.tick)
             windows[step.revision] = read_tick_window(queries, graph.workflow, usual)
     return windows
-
-
-def has_passed_windows(queries: RunQueries, schedule: Schedule) -> bool:
-    """Returns True if the runs of a schedule get their windows from the runs that they follow."""
-    return schedule.per is None and queries.has_version(WINDOW_VERSION)
 
 
 def read_progress(queries: RunQueries, schedule: Schedule, period: Period) -> list[Progress]:
@@ -101,7 +91,7 @@ def unfinished_periods(
 ) -> list[tuple[Period, Sequence[Progress]]]:
     """Returns the newest periods in which some ticks have succeeded, but not all. The newest period
     comes first."""
-    if not queries.has_version(FOLLOWING_VERSION) or view.schedule.per is None:
+    if view.schedule.per is None:
         return []
     db, found, before = queries.database, list[tuple[Period, Sequence[Progress]]](), 2**62
     with db.transaction():

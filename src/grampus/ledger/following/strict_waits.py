@@ -27,7 +27,6 @@ from grampus.domain.schedules.schedule import is_planned
 from grampus.domain.schedules.window import common_zone
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.workflow import Workflow
-from grampus.ledger.apply_versions import DATE_VERSION
 from grampus.ledger.following.awaited import Awaited, look_at_awaited
 from grampus.ledger.following.period_waits import PeriodWait
 from grampus.ledger.following.tick_history import TickHistory, TickRun
@@ -266,7 +265,7 @@ class _StrictWait:
 
     def _advice_to_accept(self, advice: str, schedule: str, tick: int) -> str:
         """`advice` says how to run the tick, which would load it twice after a move."""
-        if not self._queries.has_version(DATE_VERSION) or not self._history.planners(tick):
+        if not self._history.planners(tick):
             return ""
         if "backfill start" in advice and "--only" not in advice:
             return ". If it was done elsewhere, add --accept"

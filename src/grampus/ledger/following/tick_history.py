@@ -19,12 +19,10 @@ from grampus.domain.schedules.schedule_names import is_named, schedules_of
 from grampus.domain.schedules.tick_names import tick_argument
 from grampus.domain.schedules.window import TickSource, tick_sources
 from grampus.domain.workflow import Workflow
-from grampus.ledger.apply_versions import COVERAGE_VERSION, LINK_VERSION
 from grampus.ledger.runs.dataset_flow.drafts import is_unpublished
 from grampus.ledger.runs.former_names import lives_of, with_workflow
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
-from grampus.ledger.runs.replacements import has_repairs
 from grampus.ledger.succeeded_ticks.apply import last_deletion, name_in_data
 from grampus.ledger.succeeded_ticks.open_repairs import open_repairs
 
@@ -96,7 +94,7 @@ class TickHistory:
             " WHERE r.id = ?",
             (run,),
         )
-        if is_outdated and has_repairs(self._db):
+        if is_outdated:
             return f"grampus run retry {run} --latest"
         return f"grampus run retry {run}"
 
@@ -130,7 +128,7 @@ class TickHistory:
 
     def is_caught_up(self, tick: int, until: int) -> bool:
         """Returns True if a later tick, up to `until`, has loaded this one from `tick.covered`."""
-        return self._queries.has_version(COVERAGE_VERSION) and all(
+        return all(
             self._db.one(_CATCHES_UP, (schedule, tick, until)) for schedule in self.lacking(tick)
         )
 
@@ -228,8 +226,6 @@ class TickHistory:
     def used_before(self, user: str, tick: int, before: int) -> int | None:
         """Returns the newest tick earlier than `before` that has succeeded, if the workflow `user`
         has used it for `tick`."""
-        if not self._queries.has_version(LINK_VERSION):
-            return None
         used: int | None = self._db.value(
             "SELECT first FROM tick_link WHERE name = ?1 AND tick = ?2 AND used = ?3 AND last ="
             " first AND first = (SELECT max(tick) FROM data WHERE name = ?3 AND tick < ?4)",

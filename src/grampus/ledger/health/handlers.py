@@ -7,7 +7,6 @@ from grampus.domain.health.tracker import Notice, opening_notice
 from grampus.ledger.alerts.commands import RUN_CHANNEL, AddAlertRule
 from grampus.ledger.alerts.raising import find_channels, write_alert
 from grampus.ledger.alerts.subjects import INCIDENT, RESOLVED
-from grampus.ledger.apply_versions import HEALTH_VERSION
 from grampus.ledger.health.commands import RecordConditions
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
@@ -74,7 +73,6 @@ def _write(tx: RunTransaction, at: int, channel: str, notice: Notice) -> None:
 
 
 CONDITIONS = Subject(
-    HEALTH_VERSION,
     commands={RecordConditions: record_conditions},
     wraps=[around(tell_new_channel, AddAlertRule)],
 )

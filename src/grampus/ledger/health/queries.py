@@ -11,7 +11,6 @@ from grampus.domain.health.tracker import Record
 from grampus.domain.health.work_rules import SilentWorker, SkippingSchedule, UnservedGroup
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.alerts.queries import list_mutes, list_rules
-from grampus.ledger.apply_versions import ELASTIC_VERSION, HEALTH_VERSION, TRIAL_VERSION
 from grampus.ledger.bucket.queries import read_problems, reported_problem
 from grampus.ledger.reservations.queries import is_cluster
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -51,8 +50,6 @@ WHERE s.workflow = ? AND w.name = ? AND NOT s.paused AND NOT w.paused AND EXISTS
 
 
 def read_records(queries: RunQueries) -> list[Record]:
-    if not queries.has_version(HEALTH_VERSION):
-        return []
     rows = queries.database.query(
         "SELECT present, incident, incidents, kind, subject, cause, remedy, severity, since,"
         " evidence FROM health_condition ORDER BY since, kind, subject"
@@ -69,8 +66,7 @@ def read_silenced(queries: RunQueries, now: int) -> list[str]:
 
 def read_silent_workers(queries: RunQueries) -> list[SilentWorker]:
     may_leave = "draining"
-    if queries.has_version(ELASTIC_VERSION):
-        may_leave += " OR name IN (SELECT name FROM ephemeral_worker)"
+    may_leave += " OR name IN (SELECT name FROM ephemeral_worker)"
     if is_cluster(queries):
         may_leave += " OR name NOT IN (SELECT name FROM worker_key)"
     rows = queries.database.query(
@@ -84,8 +80,6 @@ def read_silent_workers(queries: RunQueries) -> list[SilentWorker]:
 
 
 def read_groups(queries: RunQueries, names: Iterable[str], now: int) -> list[UnservedGroup]:
-    if not queries.has_version(ELASTIC_VERSION):
-        return []
     db, groups = queries.database, []
     for name in names:
         worker, was_drained, gone = db.one(_LAST_TO_GO, (name,)) or ("", False, 0)
@@ -98,8 +92,6 @@ def read_groups(queries: RunQueries, names: Iterable[str], now: int) -> list[Uns
 
 
 def read_live_trials(queries: RunQueries) -> set[str]:
-    if not queries.has_version(TRIAL_VERSION):
-        return set()
     return {run for (run,) in queries.database.query(_LIVE_TRIALS)}
 
 

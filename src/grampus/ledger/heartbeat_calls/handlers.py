@@ -3,7 +3,6 @@ only when a heartbeat begins to fail or works again."""
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import HEARTBEAT_VERSION
 from grampus.ledger.heartbeat_calls.commands import ReportHeartbeat
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
@@ -35,4 +34,4 @@ def report_heartbeat(tx: RunTransaction, command: ReportHeartbeat) -> str | Refu
     return "told"
 
 
-HEARTBEATS = Subject(HEARTBEAT_VERSION, commands={ReportHeartbeat: report_heartbeat})
+HEARTBEATS = Subject(commands={ReportHeartbeat: report_heartbeat})

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import HEARTBEAT_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
 def list_failures(queries: RunQueries) -> list[tuple[str, int, str]]:
     """Returns the failing heartbeats: name of the connection, time of the first failure, and
     error."""
-    if not queries.has_version(HEARTBEAT_VERSION):
-        return []
     return list(
         queries.database.query(
             "SELECT connection, since, error FROM heartbeat_failure ORDER BY connection"

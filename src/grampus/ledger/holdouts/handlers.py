@@ -8,7 +8,6 @@ from __future__ import annotations
 from grampus.domain.access.caller import NODE_USER
 from grampus.domain.definition.workflow_pattern import best_pattern
 from grampus.ledger.access.rows import has_users
-from grampus.ledger.apply_versions import FINDINGS_VERSION
 from grampus.ledger.holdouts.commands import RecordScore, SubmitHoldoutRun
 from grampus.ledger.models.apply import add_score
 from grampus.ledger.models.commands import AddModelVersion, AddVersionWithHoldout
@@ -44,7 +43,6 @@ def record_score(tx: RunTransaction, command: RecordScore) -> str:
 
 
 HOLDOUTS = Subject(
-    FINDINGS_VERSION,
     commands={RecordScore: record_score},
     contains={AddVersionWithHoldout: add_version, SubmitHoldoutRun: submit_run},
 )

@@ -8,7 +8,6 @@ from grampus.domain.access.reservations import refuse_group
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.service import PENDING, holdout_workflow, is_compared
 from grampus.domain.workflow import DEFAULT_GROUP, Workflow
-from grampus.ledger.apply_versions import FINDINGS_VERSION
 from grampus.ledger.models.queries import version_files
 from grampus.ledger.models.rejections import Definitions
 from grampus.ledger.reservations.queries import read_reservations
@@ -49,8 +48,6 @@ class _User(NamedTuple):
 
 def list_waiting(queries: RunQueries, limit: int) -> list[Waiting]:
     """Returns the newest such version of each model, unless a preflight is about to score it."""
-    if not queries.has_version(FINDINGS_VERSION):
-        return []
     found = []
     for model, version, since, manifest in queries.database.query(
         "SELECT model, max(version), holdout_at, manifest FROM model_version"
@@ -74,7 +71,7 @@ def list_needless_runs(queries: RunQueries) -> list[str]:
         " AND workflow GLOB ? AND request GLOB ?",
         (holdout_workflow("*"), run_key("*", "*")),
     )
-    if not (runs and queries.has_version(FINDINGS_VERSION)):
+    if not runs:
         return []
     # These are read second, so they have the reason for a run that has just begun.
     keys = read_pending_keys(queries)
@@ -132,8 +129,6 @@ def choose_group(queries: RunQueries, model: str) -> str:
 def read_holdout_note(
     queries: RunQueries, model: str, version: int, visible: Visible = ALL_NAMES
 ) -> str:
-    if not queries.has_version(FINDINGS_VERSION):
-        return ""
     note: str | None = queries.database.value(
         f"SELECT iif({_WAITS}, ?, holdout_note) FROM model_version WHERE model = ? AND version = ?",
         (f"it {describe_scoring(queries, model, visible)}", model, version),

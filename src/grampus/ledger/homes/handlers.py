@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import HOME_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.homes.commands import PlaceHome
 from grampus.ledger.homes.queries import read_home
@@ -57,7 +56,6 @@ def delete_with_project(
 
 
 HOMES = Subject(
-    HOME_VERSION,
     commands={PlaceHome: place_home},
     wraps=[around(delete_with_project, DeleteWorkflow, DeleteService)],
 )

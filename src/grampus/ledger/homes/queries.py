@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from grampus.domain.airflow.homes import HOMES, folder_of, project_of, trial_home
-from grampus.ledger.apply_versions import HOME_VERSION
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
@@ -88,8 +87,6 @@ def is_lost(db: Database, home: HomeRow) -> bool:
 
 
 def deleted_folders(db: Database) -> list[str]:
-    if db.value("SELECT value FROM meta WHERE key = 'apply_version'") < HOME_VERSION:
-        return []
     rows = db.query("SELECT name, deleted FROM airflow_home WHERE deleted ORDER BY name")
     return [folder_of(name, number + 1) for name, deleted in rows for number in range(deleted)]
 

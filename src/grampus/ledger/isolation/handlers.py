@@ -5,7 +5,6 @@ from __future__ import annotations
 from grampus.domain.access.caller import NODE_USER
 from grampus.ledger.access.commands import AddPerson, GrantRole
 from grampus.ledger.access.rows import has_users
-from grampus.ledger.apply_versions import ISOLATION_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.isolation.commands import SetIsolation
 from grampus.ledger.isolation.events import IsolationChanged
@@ -73,7 +72,6 @@ def _join_team(tx: RunTransaction, workflow: str, team: str) -> None:
 
 
 ISOLATION = Subject(
-    ISOLATION_VERSION,
     commands={SetIsolation: set_isolation},
     wraps=[around(isolate_by_default, AddPerson, GrantRole)],
 )

@@ -9,7 +9,6 @@ from grampus.domain.access.roles import BUILT_IN
 from grampus.domain.definition.workflow_pattern import best_pattern
 from grampus.domain.service import WORKBENCH
 from grampus.domain.values.export import is_export
-from grampus.ledger.apply_versions import ISOLATION_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.team_rows import author_patterns, isolated_after
 from grampus.storage.sqlite import Database
@@ -106,8 +105,6 @@ def find_trusted(db: Database) -> dict[str, str]:
 
 
 def read_isolation(queries: RunQueries) -> IsolationView:
-    if not queries.has_version(ISOLATION_VERSION):
-        return IsolationView("off", [], {}, [])
     db = queries.database
     after = isolated_after(db)
     earlier = [name for (name,) in db.query(_EARLIER, (after,))]

@@ -36,45 +36,28 @@ def begin(space: Keyspace, command: BeginSession) -> int | Refusal:
     known = db.value("SELECT id FROM cluster_session WHERE instance = ?", (command.instance,))
     if known is not None:
         return int(known)
+    if space.has_shares and (refusal := refuse_session(space, command.instance)):
+        return refusal
+    if refusal := _refuse_lifetime(space, command.instance):
+        return refusal
     if db.value("SELECT count(*) FROM cluster_session") >= MAX_SESSIONS:
         return Refusal("too-many", f"there are {MAX_SESSIONS} sessions already: end some")
     batch.revision += 1
     session = batch.revision
     db.execute(
-        "INSERT INTO cluster_session (id, instance, name, ttl, opened, acked, keys)"
-        " VALUES (?, ?, ?, ?, ?, 0, 0)",
-        (session, command.instance, command.name, command.ttl, command.at),
+        "INSERT INTO cluster_session (id, instance, name, ttl, opened, acked, keys, user)"
+        " VALUES (?, ?, ?, ?, ?, 0, 0, ?)",
+        (session, command.instance, command.name, command.ttl, command.at, space.user),
     )
+    if space.account:
+        db.execute("UPDATE cluster_session SET account = ? WHERE id = ?", (space.account, session))
     batch.events.append(SessionBegan(session, command.at, command.name, command.ttl))
     return session
-
-
-def begin_with_user(space: Keyspace, command: BeginSession) -> int | Refusal:
-    """Like `begin`, and records who has opened a new session."""
-    if refusal := _refuse_lifetime(space, command.instance):
-        return refusal
-    before = space.batch.revision
-    answer = begin(space, command)
-    if isinstance(answer, int) and answer > before:
-        space.db.execute("UPDATE cluster_session SET user = ? WHERE id = ?", (space.user, answer))
-    return answer
-
-
-def begin_within_share(space: Keyspace, command: BeginSession) -> int | Refusal:
-    """Like `begin_with_user`, and counts a new session for the sender's account."""
-    before = space.batch.revision
-    answer = refuse_session(space, command.instance) or begin_with_user(space, command)
-    if isinstance(answer, int) and answer > before and space.account:
-        sql = "UPDATE cluster_session SET account = ? WHERE id = ?"
-        space.db.execute(sql, (space.account, answer))
-    return answer
 
 
 def _refuse_lifetime(space: Keyspace, instance: str) -> Refusal | None:
     """Keys with a lifetime leave some sessions for nodes, locks and registrations."""
     if not instance.startswith(LIFETIME_INSTANCE):
-        return None
-    if space.db.value("SELECT 1 FROM cluster_session WHERE instance = ?", (instance,)):
         return None
     if space.db.value("SELECT count(*) FROM cluster_session") < MAX_SESSIONS_WITH_LIFETIMES:
         return None

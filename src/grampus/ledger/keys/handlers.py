@@ -1,4 +1,4 @@
-"""The handler of each command, by apply version.
+"""The handler of each command for keys, sessions and join tokens.
 
 A handler first checks everything that could refuse the command, and writes afterwards. It returns
 the answer for the proposer, or a `Refusal`. Any exception ends the process.
@@ -91,61 +91,18 @@ def _put(space: Keyspace, command: Put) -> object:
     return _any_put(space, command)
 
 
-_VERSION_1: dict[type[Any], Handler] = {
-    Put: _once(apply_keys.put),
-    Delete: _once(apply_keys.delete),
-    Txn: _once(apply_keys.txn),
-    BeginSession: apply_sessions.begin,
-    EndSession: apply_sessions.end,
-    Compact: apply_keys.compact,
-    CreateToken: join_tokens.create_token,
-    UseToken: join_tokens.use_token,
-    RevokeToken: join_tokens.revoke_token,
-    RevokeWorker: join_tokens.revoke_worker,
-}
-
-_VERSION_3: dict[type[Any], Handler] = {
-    **_VERSION_1,
-    Put: _once(endpoint_keys.put),
-    Delete: _once(endpoint_keys.delete),
-    Txn: _once(endpoint_keys.txn),
-}
-
-_VERSION_8: dict[type[Any], Handler] = {
-    **_VERSION_3,
-    CreateGroupToken: join_tokens.create_group_token,
-}
-
-_VERSION_9: dict[type[Any], Handler] = {
-    **_VERSION_8,
-    CreateReusableToken: reusable_tokens.create_reusable_token,
-    UseToken: reusable_tokens.use_token,
-    AdmitEphemeral: reusable_tokens.admit_ephemeral,
-}
-
-_VERSION_11: dict[type[Any], Handler] = {
-    **_VERSION_9,
+HANDLERS: dict[type[Any], Handler] = {
     Put: _once(_put),
     Delete: _once(_observed(_guarding_locks(endpoint_keys.delete))),
     Txn: _once(_observed(_guarding_locks(endpoint_keys.txn))),
-    BeginSession: apply_sessions.begin_with_user,
+    BeginSession: apply_sessions.begin,
     EndSession: _observed(apply_sessions.end_or_revoke),
-}
-
-HANDLERS: dict[int, dict[type[Any], Handler]] = {
-    1: _VERSION_1,
-    2: _VERSION_1,
-    3: _VERSION_3,
-    4: _VERSION_3,
-    5: _VERSION_3,
-    6: _VERSION_3,
-    7: _VERSION_3,
-    8: _VERSION_8,
-    9: _VERSION_9,
-    10: _VERSION_9,
-    11: _VERSION_11,
-    12: _VERSION_11,
-    13: _VERSION_11,
-    14: _VERSION_11,
-    15: {**_VERSION_11, BeginSession: apply_sessions.begin_within_share},
+    Compact: apply_keys.compact,
+    CreateToken: join_tokens.create_token,
+    UseToken: reusable_tokens.use_token,
+    RevokeToken: join_tokens.revoke_token,
+    RevokeWorker: join_tokens.revoke_worker,
+    CreateGroupToken: join_tokens.create_group_token,
+    CreateReusableToken: reusable_tokens.create_reusable_token,
+    AdmitEphemeral: reusable_tokens.admit_ephemeral,
 }

@@ -65,8 +65,7 @@ def read_lock(queries: KeyQueries, queue: bytes) -> LockView | None:
         return None
     holder, *waiters = (_claim(queries, *row) for row in rows)
     since = None
-    if queries.records_holders():
-        since = db.value("SELECT since FROM lock_holder WHERE queue = ?", (queue,))
+    since = db.value("SELECT since FROM lock_holder WHERE queue = ?", (queue,))
     name = queue.removeprefix(LOCKS).removesuffix(b"/").decode()
     return LockView(name, holder, since, queries.count(queue, end) - 1, tuple(waiters))
 

@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from grampus.domain.cluster.session_deadline import LIFETIME_INSTANCE
 from grampus.errors import Compacted
-from grampus.ledger.apply_versions import HOLDER_VERSION, SHARE_VERSION
+from grampus.ledger.apply_versions import SHARE_VERSION
 from grampus.ledger.keys.limits import MAX_SESSIONS
 from grampus.ledger.keys.values import KeyChange, KeysChanged, KeyValue, SessionInfo
 from grampus.storage.sqlite import Database
@@ -65,10 +65,6 @@ class KeyQueries:
     @property
     def database(self) -> Database:
         return self._db
-
-    def records_holders(self) -> bool:
-        """Returns True if the ledger has the tables and columns of HOLDER_VERSION."""
-        return self._version() >= HOLDER_VERSION
 
     def _version(self) -> int:
         version: int = self._db.value("SELECT value FROM meta WHERE key = 'apply_version'")
@@ -158,7 +154,7 @@ class KeyQueries:
 
     def _select_sessions(self, condition: str, *values: int) -> list[SessionInfo]:
         version = self._version()
-        newer = "user, revoked" if version >= HOLDER_VERSION else "'', 0"
+        newer = "user, revoked"
         newer += ", account" if version >= SHARE_VERSION else ", ''"
         rows = self._db.query(
             f"SELECT id, name, ttl, opened, instance, {newer} FROM cluster_session"

@@ -88,8 +88,6 @@ def refuse_session(space: Keyspace, instance: str) -> Refusal | None:
     is_of_node = not account and "/" in instance
     if is_of_node or not has_users(db):
         return None
-    if db.value("SELECT 1 FROM cluster_session WHERE instance = ?", (instance,)):
-        return None
     is_lifetime = instance.startswith(LIFETIME_INSTANCE)
     limit = limits.MAX_SESSIONS_WITH_LIFETIMES if is_lifetime else limits.MAX_USERS_SESSIONS
     total = db.value("SELECT count(*) FROM cluster_session")

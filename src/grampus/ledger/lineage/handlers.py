@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import msgspec
 
-from grampus.ledger.apply_versions import LINEAGE_VERSION
 from grampus.ledger.lineage.commands import MeasureVersion, RecordLineage, RecordRead
 from grampus.ledger.models.apply import MAX_METRICS
 from grampus.ledger.models.commands import AddModelVersion, RollBackModelAlias, SetModelAlias
@@ -76,7 +75,6 @@ def _note_promotion(tx: RunTransaction, event: ModelChanged) -> None:
 
 
 LINEAGE = Subject(
-    LINEAGE_VERSION,
     commands={
         RecordLineage: record_lineage,
         RecordRead: record_read,

@@ -12,7 +12,6 @@ import msgspec
 
 from grampus.domain.datasets.versions import version_name
 from grampus.domain.lineage import MAX_INPUT_TEXT, MAX_RUNS, MAX_TASKS, SourceInput
-from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.datasets.queries import UseView, read_trial, read_uses
 from grampus.ledger.lineage.commands import RecordRead
 from grampus.ledger.lineage.handlers import MAX_READS
@@ -40,7 +39,7 @@ def record_input(queries: RunQueries, now: int, run: str, new: SourceInput) -> R
 
 
 def is_new_input(queries: RunQueries, run: str, new: SourceInput) -> bool:
-    if not queries.has_version(DATASET_VERSION) or count_reads(queries, run) >= MAX_READS:
+    if count_reads(queries, run) >= MAX_READS:
         return False
     if not queries.database.one("SELECT 1 FROM run WHERE id = ?", (run,)):
         return False  # The credential of a notebook's kernel names no run.

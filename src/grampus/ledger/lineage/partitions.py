@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from grampus.ledger.datasets.queries import UseView
-from grampus.ledger.runs.partition_rows import has_partitions, read_given_partitions
+from grampus.ledger.runs.partition_rows import read_given_partitions
 from grampus.ledger.runs.queries.queries import RunQueries
 
 _USERS = """
@@ -15,7 +15,7 @@ WHERE u.run = ? AND u.name = ? AND u.version = ? AND u.idx >= 0
 def read_source_versions(queries: RunQueries, run: str, use: UseView) -> list[int]:
     """Returns them with the newest first. Without partitions, it is the version that was read."""
     db = queries.database
-    users = db.query(_USERS, (run, use.name, use.version)) if has_partitions(db) else ()
+    users = db.query(_USERS, (run, use.name, use.version))
     for workflow, version, index in users:
         graph = queries.graph(workflow, version)
         if graph is not None and graph.label(index) == use.task:

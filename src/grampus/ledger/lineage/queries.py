@@ -8,7 +8,6 @@ from msgspec import Struct
 from grampus.domain.access.visible import Visible
 from grampus.domain.datasets.records import owner_of
 from grampus.domain.lineage import SourceRun
-from grampus.ledger.apply_versions import LINEAGE_VERSION
 from grampus.ledger.lineage.handlers import MAX_READS
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -64,8 +63,6 @@ class Descendant(Struct, frozen=True):
 
 
 def read_lineage(queries: RunQueries, model: str, version: int, visible: Visible) -> Lineage:
-    if not queries.has_version(LINEAGE_VERSION):
-        return Lineage()
     db, key = queries.database, (model, version)
     of_version = "model = ? AND version = ?"
     with db.transaction():
@@ -105,8 +102,6 @@ def list_periods(
     queries: RunQueries, service: str, at: int | None, visible: Visible
 ) -> list[Period]:
     """Returns the periods of a service: all, or those that contain a moment."""
-    if not queries.has_version(LINEAGE_VERSION):
-        return []
     where = (
         f"s.service = ?1 AND {visible.sql('s.model')}"
         " AND (?2 IS NULL OR s.began <= ?2 AND ?2 < coalesce(s.ended, ?2 + 1))"
@@ -117,8 +112,6 @@ def list_periods(
 
 def list_descendants(queries: RunQueries, run: str, visible: Visible) -> list[Descendant]:
     """Returns the versions that come from a run, beginning with those that are being served."""
-    if not queries.has_version(LINEAGE_VERSION):
-        return []
     db, found = queries.database, []
     with db.transaction():
         for model, version, n in db.query(
@@ -140,7 +133,7 @@ def may_have_descendants(queries: RunQueries, run: str, visible: Visible) -> boo
     """Returns False only if `list_descendants` is empty, and stays so until a version is added.
 
     Tracing a version has no event, so the tag of a cached answer wouldn't notice it."""
-    return queries.has_version(LINEAGE_VERSION) and bool(
+    return bool(
         queries.database.value(
             f"SELECT EXISTS (SELECT 1 FROM lineage_run WHERE run = ?"
             f" AND {visible.sql('model')} AND {visible.sql('workflow')})"
@@ -152,7 +145,7 @@ def may_have_descendants(queries: RunQueries, run: str, visible: Visible) -> boo
 
 def is_new_read(queries: RunQueries, run: str, source: str, task: str) -> bool:
     """Returns True if a `RecordRead` would add something. Sub-runs are known without one."""
-    if run == source or not queries.has_version(LINEAGE_VERSION):
+    if run == source:
         return False
     return not queries.database.value(
         "SELECT EXISTS (SELECT 1 FROM run_read WHERE run = ?1 AND source = ?2 AND task = ?3)"

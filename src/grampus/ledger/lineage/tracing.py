@@ -21,7 +21,7 @@ from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.workflow import Notebook, Wait
 from grampus.ids import content_hash
-from grampus.ledger.apply_versions import LINEAGE_VERSION, PRIVATE_LINEAGE_VERSION
+from grampus.ledger.apply_versions import PRIVATE_LINEAGE_VERSION
 from grampus.ledger.lineage.calls import contributing_calls, reused_calls
 from grampus.ledger.lineage.commands import RecordLineage
 from grampus.ledger.lineage.handlers import MAX_READS
@@ -68,8 +68,6 @@ class _Link(NamedTuple):
 
 def trace_next(queries: RunQueries, now: int, model: str = "") -> RecordLineage | None:
     """Returns the command for a version that hasn't been traced, of one model or of any."""
-    if not queries.has_version(LINEAGE_VERSION):
-        return None
     with queries.database.transaction():
         row = queries.database.one(
             "SELECT model, version, origin FROM lineage_due CROSS JOIN model_version"

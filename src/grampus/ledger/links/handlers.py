@@ -7,7 +7,6 @@ from msgspec.structs import replace
 from grampus.domain.schedules.outdated import PARTITIONS
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.ledger.airflow.commands import DeclareEnding
-from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.datasets.turns import queue_after_period
 from grampus.ledger.links.commands import (
     AcceptDates,
@@ -197,7 +196,6 @@ def accept_dates(tx: RunTransaction, command: AcceptDates) -> None:
 
 
 LINKS = Subject(
-    LINK_VERSION,
     commands={
         LinkWait: link_wait,
         CloseLink: close_link,

@@ -7,7 +7,6 @@ from contextlib import suppress
 
 from grampus.domain.schedules.needs import needs_of_follower
 from grampus.domain.schedules.schedule_names import find_schedule
-from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.links.commands import CloseLink, EarlierLink, FillLinks
 from grampus.ledger.links.earlier_changes import judge_link
 from grampus.ledger.links.earlier_links import NOT_COMPUTABLE, links_of_run
@@ -19,8 +18,6 @@ MAX_RUNS, MAX_LINKS = 200, 500
 
 def next_commands(queries: RunQueries, now: int) -> list[CloseLink | FillLinks] | None:
     """Returns None before apply version 11."""
-    if not queries.has_version(LINK_VERSION):
-        return None
     with queries.database.transaction():
         return [*_close_periods(queries, now), *_fill(queries, now)]
 

@@ -21,10 +21,8 @@ from grampus.domain.schedules.outdated import (
     find_outdated,
 )
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
-from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.runs.apply.datasets.partition_links import find_links
-from grampus.ledger.runs.former_names import has_dates
-from grampus.ledger.runs.partition_rows import as_json, has_partitions
+from grampus.ledger.runs.partition_rows import as_json
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.succeeded_ticks.run_links import UNSEEN
 from grampus.ledger.succeeded_ticks.tick_links import OF_WORKFLOW
@@ -70,7 +68,7 @@ class Cause(NamedTuple):
 
 def _links(db: Database) -> str:
     """Returns the table `tick_link` without the hidden dates of pruned workflows."""
-    has_hidden = has_dates(db) and db.one("SELECT 1 FROM pruned_workflow LIMIT 1")
+    has_hidden = db.one("SELECT 1 FROM pruned_workflow LIMIT 1")
     return _NOT_PRUNED if has_hidden else "tick_link"
 
 
@@ -82,8 +80,6 @@ def read_outdated(
     queries: RunQueries, replaced: Iterable[Success] = (), expected: Iterable[Link] = ()
 ) -> Outdated:
     """`replaced` is as in `find_outdated`. The `expected` links count as stale."""
-    if not queries.has_version(LINK_VERSION):
-        return Outdated((), (), set())
     db = queries.database
     stale = list(map(Link._make, db.query(f"{_select(db)} WHERE stale > 0")))
     return find_outdated([*stale, *expected], partial(_links_to, db), replaced)
@@ -101,9 +97,7 @@ def count_outdated(queries: RunQueries) -> Counter[str]:
 
     Lists and metrics ask often, and SQLite does this several times faster than `read_outdated`."""
     db = queries.database
-    if not (
-        queries.has_version(LINK_VERSION) and db.one("SELECT 1 FROM tick_link WHERE stale > 0")
-    ):
+    if not db.one("SELECT 1 FROM tick_link WHERE stale > 0"):
         return Counter()
     longest = db.value("SELECT max(last - first) FROM tick_link WHERE last > first")
     return Counter(dict(db.query(_COUNT.format(links=_links(db)), (longest or 0,))))
@@ -146,7 +140,7 @@ def _changed_tick(db: Database, link: Link) -> int:
         return link.tick if link.first == ANY_DATE else link.first
     sql = " UNION ALL ".join(
         f"SELECT tick, stamp FROM {table} WHERE name = ?1 AND tick BETWEEN ?2 AND ?3"
-        for table in (("data", "period_run") if has_dates(db) else ("data",))
+        for table in ("data", "period_run")
     )
     row = db.one(f"{sql} ORDER BY stamp DESC LIMIT 1", (link.used, link.first, link.last))
     return link.first if row is None else int(row[0])
@@ -211,7 +205,7 @@ def read_written(db: Database, workflow: str) -> list[str]:
         "SELECT name FROM (SELECT DISTINCT name FROM partitioned_version) v"
         " WHERE EXISTS (SELECT 1 FROM dataset_write WHERE name = v.name AND workflow = ?)"
     )
-    return [name for (name,) in db.query(sql, (workflow,))] if has_partitions(db) else []
+    return [name for (name,) in db.query(sql, (workflow,))]
 
 
 def read_partition_users(db: Database, workflow: str, ticks: Collection[int]) -> list[Link]:
@@ -232,8 +226,6 @@ def find_repair_starts(queries: RunQueries, dataset: str, visible: Visible) -> l
     """Returns the workflows whose repairs, with their dependents, cover all outdated readers of a
     dataset's partitions. If it has several, one of its writers stands for them all."""
     db = queries.database
-    if not has_partitions(db):
-        return []
     sql = f"SELECT DISTINCT schedule FROM {_links(db)} WHERE stale > 0 AND +used > ? AND +used < ?"
     rows = db.query(sql, name_range(PARTITIONS + dataset)[1:])
     readers = sorted(filter(visible.has, {workflow_of(schedule) for (schedule,) in rows}))
@@ -247,8 +239,6 @@ def find_repair_starts(queries: RunQueries, dataset: str, visible: Visible) -> l
 def count_outdated_by(queries: RunQueries, backfill: str, visible: Visible) -> int:
     """Returns how many dates are outdated because of the runs of a backfill, or although it was
     meant to bring them up to date."""
-    if not queries.has_version(LINK_VERSION):
-        return 0
     db = queries.database
     workflow, own, began, selected = db.one(
         "SELECT workflow, schedule, seq, selected FROM backfill WHERE id = ?", (backfill,)
@@ -272,5 +262,4 @@ def count_outdated_by(queries: RunQueries, backfill: str, visible: Visible) -> i
 
 def is_filled(queries: RunQueries) -> bool:
     """Returns True once the runs from before apply version 11 have their links."""
-    has_table = queries.has_version(LINK_VERSION)
-    return has_table and queries.database.one("SELECT 1 FROM unlinked") is None
+    return queries.database.one("SELECT 1 FROM unlinked") is None

@@ -12,7 +12,6 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.domain.service import HOLDOUT_METRIC
-from grampus.ledger.apply_versions import ROLLBACK_VERSION
 from grampus.ledger.models.commands import (
     HASH_BYTES,
     AddModelVersion,
@@ -249,11 +248,10 @@ def delete_alias(tx: RunTransaction, command: DeleteModelAlias) -> int | Refusal
     tx.db.execute(
         "DELETE FROM model_alias WHERE model = ? AND alias = ?", (command.model, command.alias)
     )
-    if tx.version >= ROLLBACK_VERSION:
-        tx.db.execute(
-            "DELETE FROM model_alias_past WHERE model = ? AND alias = ?",
-            (command.model, command.alias),
-        )
+    tx.db.execute(
+        "DELETE FROM model_alias_past WHERE model = ? AND alias = ?",
+        (command.model, command.alias),
+    )
     _emit(tx, command, "alias-deleted", version, command.alias)
     return version
 
@@ -283,8 +281,7 @@ def delete_model(tx: RunTransaction, command: DeleteModel) -> int | Refusal:
     if refusal := _check_runs(tx, model, 0, newest):
         return refusal
     tx.db.execute("DELETE FROM model_alias WHERE model = ?", (model,))
-    if tx.version >= ROLLBACK_VERSION:
-        tx.db.execute("DELETE FROM model_alias_past WHERE model = ?", (model,))
+    tx.db.execute("DELETE FROM model_alias_past WHERE model = ?", (model,))
     last = tx.db.value(
         "SELECT version FROM model_blob WHERE model = ? ORDER BY version LIMIT 1 OFFSET ?",
         (model, MAX_DELETED_BLOBS),

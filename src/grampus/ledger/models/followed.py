@@ -11,7 +11,6 @@ from grampus.domain.access.roles import Role, covers, patterns_for
 from grampus.domain.model import ModelReference
 from grampus.ledger.access.rows import actor_grants, has_users
 from grampus.ledger.access.scopes import scope_of_run
-from grampus.ledger.apply_versions import ACCESS_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.storage.sqlite import Database
 
@@ -81,4 +80,4 @@ def explain_unfollowed(db: Database, reference: ModelReference, workflow: str) -
 
 def find_unfollowed(tx: RunTransaction, reference: ModelReference, workflow: str) -> str:
     """Like `explain_unfollowed`, for handlers of any apply version."""
-    return explain_unfollowed(tx.db, reference, workflow) if tx.version >= ACCESS_VERSION else ""
+    return explain_unfollowed(tx.db, reference, workflow)

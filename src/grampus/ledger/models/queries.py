@@ -11,7 +11,6 @@ from msgspec import Struct
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.model import ModelOrigin, read_reference
 from grampus.domain.service import describe_rejection
-from grampus.ledger.apply_versions import ACCESS_VERSION, MODEL_VERSION, ROLLBACK_VERSION
 from grampus.ledger.models.followed import (
     explain_unfollowed,
 )
@@ -68,8 +67,6 @@ def list_models(
     queries: RunQueries, limit: int, after: str = "", visible: Visible = ALL_NAMES
 ) -> list[ModelView]:
     """Returns models by name, beginning after the name `after`."""
-    if not queries.has_version(MODEL_VERSION):
-        return []
     db = queries.database
     with db.transaction():
         rows = db.query(
@@ -82,8 +79,6 @@ def list_models(
 
 def read_model(queries: RunQueries, name: str) -> ModelView | None:
     """Returns the model, or None."""
-    if not queries.has_version(MODEL_VERSION):
-        return None
     db = queries.database
     with db.transaction():
         count = db.value("SELECT versions FROM model WHERE name = ?", (name,))
@@ -93,7 +88,7 @@ def read_model(queries: RunQueries, name: str) -> ModelView | None:
 def _model(queries: RunQueries, name: str, versions: int) -> ModelView:
     db = queries.database
     newest = db.one(f"{_VERSION} WHERE model = ? ORDER BY version DESC LIMIT 1", (name,))
-    rolled_back = "rolled_back" if queries.has_version(ROLLBACK_VERSION) else "0"
+    rolled_back = "rolled_back"
     aliases = db.query(
         f"SELECT alias, version, before, changed, author, {rolled_back} FROM model_alias"
         " WHERE model = ? ORDER BY alias",
@@ -106,8 +101,6 @@ def list_versions(
     queries: RunQueries, model: str, limit: int, before: int | None = None
 ) -> list[ModelVersionView]:
     """Returns versions of a model, newest first, beginning before the number `before`."""
-    if not queries.has_version(MODEL_VERSION):
-        return []
     rows = queries.database.query(
         f"{_VERSION} WHERE model = ? AND version < ? ORDER BY version DESC LIMIT ?",
         (model, 2**62 if before is None else before, limit),
@@ -118,8 +111,6 @@ def list_versions(
 def read_version(queries: RunQueries, model: str, which: int | str) -> ModelVersionView | None:
     """Returns the version with the number `which`, or the one that the alias `which` names, or
     None."""
-    if not queries.has_version(MODEL_VERSION):
-        return None
     is_alias = isinstance(which, str)
     number = "(SELECT version FROM model_alias WHERE model = ?1 AND alias = ?2)"
     row = queries.database.one(
@@ -151,9 +142,9 @@ def run_model(queries: RunQueries, run: str, index: int) -> tuple[str, int, str]
 def explain_rejection(queries: RunQueries, model: str, workflow: str = "") -> str:
     """Returns why a task of `workflow` does not get a model such as `delay@prod`, or ""."""
     reference = read_reference(model)
-    if reference is None or not queries.has_version(MODEL_VERSION):
+    if reference is None:
         return ""
-    is_checked = workflow and queries.has_version(ACCESS_VERSION)
+    is_checked = workflow
     if is_checked and (why := explain_unfollowed(queries.database, reference, workflow)):
         return why
     found = find_rejection(Definitions.of(queries), reference.model, reference.alias)

@@ -10,7 +10,6 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from grampus.domain.workflow import Serve, Workflow
-from grampus.ledger.apply_versions import ROLLBACK_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -27,17 +26,16 @@ WHERE w.refused IS NOT NULL ORDER BY 1
 
 
 class Definitions(NamedTuple):
-    """Reads a ledger of apply version 4 or later, for handlers and for queries."""
+    """Reads the ledger, for handlers and for queries."""
 
     db: Database
     graph: Callable[[str, int], Graph | None]
-    has_rollbacks: bool
 
     @classmethod
     def of(cls, source: RunTransaction | RunQueries) -> Definitions:
         if isinstance(source, RunQueries):
-            return cls(source.database, source.graph, source.has_version(ROLLBACK_VERSION))
-        return cls(source.db, source.find_graph, source.version >= ROLLBACK_VERSION)
+            return cls(source.database, source.graph)
+        return cls(source.db, source.find_graph)
 
     def workflow(self, service: str, version: int) -> Workflow | None:
         """Returns a version of a service, or None if there is none."""
@@ -85,7 +83,7 @@ def list_rejections(ledger: Definitions) -> list[Rejection]:
         if new and new.alias and model_text(new) != model_text(ledger.serve(name, live)):
             text = f"{name} rejected {model_text(new)} ({reason})"
             found.append(Rejection(new.model, new.alias, new.version or 0, name, text))
-    rolled_back = ledger.db.query(_ROLLED_BACK) if ledger.has_rollbacks else []
+    rolled_back = ledger.db.query(_ROLLED_BACK)
     for name, version, refused, author in rolled_back:
         if (new := ledger.serve(name, version)) and new.alias:
             text = f"{author} rolled {name} back from {new.model}@{refused}"

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from grampus.domain.model import ModelReference, read_reference
 from grampus.domain.workflow import Score
-from grampus.ledger.apply_versions import FOLLOWING_VERSION, MODEL_VERSION
 from grampus.ledger.models.followed import (
     find_unfollowed,
 )
@@ -48,7 +47,7 @@ def keep_models(tx: RunTransaction, run: str) -> None:
         version = None if reference is None else find_version(tx, reference)
         if reference is None or version is None or find_unfollowed(tx, reference, found[0]):
             continue
-        if not (ledger.has_rollbacks and find_rejection(ledger, reference.model, reference.alias)):
+        if not find_rejection(ledger, reference.model, reference.alias):
             tx.db.execute(
                 "INSERT OR IGNORE INTO run_model (run, task, model, version) VALUES (?, ?, ?, ?)",
                 (run, index, reference.model, version),
@@ -63,13 +62,10 @@ def forget_models(tx: RunTransaction, run: str) -> None:
 
 
 OF_RUNS = Subject(
-    MODEL_VERSION,
     wraps=[
         after_start(keep_models, lambda graph: graph.models, *STARTING),
         after_start_by_task(keep_models),
         after_deletion(forget_models),
     ],
 )
-OF_EVENTS = Subject(
-    FOLLOWING_VERSION, wraps=[after_start(keep_models, lambda graph: graph.models, FireEvent)]
-)
+OF_EVENTS = Subject(wraps=[after_start(keep_models, lambda graph: graph.models, FireEvent)])

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from grampus.domain.note_path import folder_of
 from grampus.ledger.access.rows import has_users
-from grampus.ledger.apply_versions import SYNC_VERSION
 from grampus.ledger.notes import history, rows
 from grampus.ledger.notes.commands import (
     ANY,
@@ -70,7 +69,7 @@ def move_note(tx: RunTransaction, command: MoveNote) -> int | Refusal:
     if refusal := rows.check_place(tx, new):
         return refusal
     inside = rows.inside(tx, old)
-    if len(inside) >= rows.folder_limit(tx):
+    if len(inside) >= rows.MAX_NOTES_IN_FOLDER:
         return _too_many(tx, old, "move")
     rows.make_folders(tx, command.at, folder_of(new), command.by)
     for id, path in [(note.id, old), *inside]:
@@ -97,7 +96,7 @@ def delete_note(tx: RunTransaction, command: DeleteNote) -> int | Refusal:
     inside = rows.inside(tx, command.path)
     if inside and not command.all:
         return Refusal("conflict", f"the folder {command.path} is not empty")
-    if len(inside) >= rows.folder_limit(tx):
+    if len(inside) >= rows.MAX_NOTES_IN_FOLDER:
         return _too_many(tx, command.path, "delete")
     ids = [note.id, *(id for id, _ in inside)]
     tx.db.executemany("UPDATE note SET deleted = ? WHERE id = ?", [(command.at, id) for id in ids])
@@ -112,7 +111,7 @@ def delete_note(tx: RunTransaction, command: DeleteNote) -> int | Refusal:
 def _adopts(tx: RunTransaction, note: NoteRow, by: str) -> bool:
     """Returns True if a user restores the newest version of somebody else. It then becomes theirs,
     so that their workflows may run it."""
-    if tx.version < SYNC_VERSION or not has_users(tx.db):
+    if not has_users(tx.db):
         return False
     return bool(tx.db.value("SELECT author != ? FROM note WHERE id = ?", (by, note.id)))
 
@@ -173,5 +172,7 @@ def _not_found(path: str) -> Refusal:
 
 
 def _too_many(tx: RunTransaction, path: str, verb: str) -> Refusal:
-    text = f"{path} contains {rows.folder_limit(tx)} notes or more: {verb} its folders one by one"
+    text = (
+        f"{path} contains {rows.MAX_NOTES_IN_FOLDER} notes or more: {verb} its folders one by one"
+    )
     return Refusal("too-many", text)

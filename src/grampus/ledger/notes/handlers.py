@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from grampus.ledger.apply_versions import NOTE_VERSION, SYNC_VERSION
 from grampus.ledger.notes import apply, history, pieces, sync_apply
 from grampus.ledger.notes.commands import (
     AddNotePiece,
@@ -44,7 +43,5 @@ def mark_newest(handler: Handler, tx: RunTransaction, command: Any) -> object:
     return answer
 
 
-NOTES = Subject(NOTE_VERSION, commands=_HANDLERS)
-SYNC = Subject(
-    SYNC_VERSION, commands=_SYNC_HANDLERS, wraps=[around(mark_newest, *_HANDLERS, *_SYNC_HANDLERS)]
-)
+NOTES = Subject(commands=_HANDLERS)
+SYNC = Subject(commands=_SYNC_HANDLERS, wraps=[around(mark_newest, *_HANDLERS, *_SYNC_HANDLERS)])

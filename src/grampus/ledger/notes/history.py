@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from grampus.ledger.apply_versions import SYNC_VERSION
 from grampus.ledger.notes import rows
 from grampus.ledger.notes.commands import FreeNoteSpace
 from grampus.ledger.notes.events import NoteChanged
@@ -45,7 +44,7 @@ def add_version(
     hash, size, by, tag, origin = content
     version = note.version + 1
     event = tx.emit(NoteChanged, at=at, path=path, change=change, version=version, by=by)
-    if tx.version >= SYNC_VERSION and not is_stored(tx, hash):
+    if not is_stored(tx, hash):
         tx.db.execute("UPDATE note_state SET size = size + ?", (size,))
     tx.db.execute(
         "UPDATE note SET version = ?, revision = ?, hash = ?, size = ?, saved = ?, author = ?,"
@@ -57,12 +56,11 @@ def add_version(
         " VALUES (?, ?, ?, ?, ?, ?)",
         (note.id, version, hash, size, at, by),
     )
-    if tx.version >= SYNC_VERSION:
-        tx.db.execute("UPDATE note SET origin = ? WHERE id = ?", (origin, note.id))
-        tx.db.execute(
-            "UPDATE note_version SET origin = ? WHERE note = ? AND version = ?",
-            (origin, note.id, version),
-        )
+    tx.db.execute("UPDATE note SET origin = ? WHERE id = ?", (origin, note.id))
+    tx.db.execute(
+        "UPDATE note_version SET origin = ? WHERE note = ? AND version = ?",
+        (origin, note.id, version),
+    )
     for old in _obsolete(tx, note.id):
         _remove_versions(tx, at, "note = ? AND version = ?", (note.id, old))
     return version, event.revision
@@ -70,7 +68,7 @@ def add_version(
 
 def _obsolete(tx: RunTransaction, note: int) -> list[int]:
     """Returns the numbers of the versions of a note that are not kept."""
-    column = "origin" if tx.version >= SYNC_VERSION else PERSON
+    column = "origin"
     found = tx.db.query(
         f"SELECT version, saved, author, {column} FROM note_version WHERE note = ?"
         " ORDER BY version DESC",
@@ -110,7 +108,7 @@ def limit_deleted(tx: RunTransaction, at: int) -> None:
     deleted: int = tx.db.value("SELECT count(*) FROM note WHERE deleted IS NOT NULL")
     if deleted <= MAX_DELETED:
         return
-    first = f"{OF_PEOPLE}, " if tx.version >= SYNC_VERSION else ""
+    first = f"{OF_PEOPLE}, "
     for (id,) in tx.db.query(
         f"SELECT id FROM note WHERE deleted IS NOT NULL ORDER BY {first}deleted, id LIMIT ?",
         (deleted - MAX_DELETED,),
@@ -159,12 +157,11 @@ def _remove_versions(
 ) -> None:
     """Removes versions, and releases the blobs of programs, or with `release_all` all blobs."""
     blobs = []
-    if tx.version >= SYNC_VERSION:
-        blobs = tx.db.query(
-            f"SELECT hash, max(size), min(origin) FROM note_version WHERE {where}"
-            " GROUP BY hash ORDER BY hash",
-            values,
-        )
+    blobs = tx.db.query(
+        f"SELECT hash, max(size), min(origin) FROM note_version WHERE {where}"
+        " GROUP BY hash ORDER BY hash",
+        values,
+    )
     tx.db.execute(f"DELETE FROM note_version WHERE {where}", values)
     for hash, size, origin in blobs:
         if not is_stored(tx, hash):

@@ -8,12 +8,13 @@ from msgspec import Struct
 
 from grampus.domain.run import Value
 from grampus.errors import Compacted
-from grampus.ledger.apply_versions import NOTE_VERSION, SYNC_VERSION
 from grampus.ledger.notes.events import NoteChanged
 from grampus.ledger.runs.queries.queries import RunQueries
 
 _CHANGES = msgspec.json.Decoder(NoteChanged)
-_COLUMNS = "path, kind, version, revision, hash, size, created, saved, author"
+_COLUMNS = (
+    "path, kind, version, revision, hash, size, created, saved, author, origin != 0, executable"
+)
 
 
 class NoteView(Struct, frozen=True):
@@ -56,18 +57,10 @@ class NoteChanges(Struct, frozen=True):
     changes: tuple[NoteChanged, ...]
 
 
-def _columns(queries: RunQueries) -> str:
-    """Returns the columns of `NoteView`."""
-    more = "origin != 0, executable" if queries.has_version(SYNC_VERSION) else "0, 0"
-    return f"{_COLUMNS}, {more}"
-
-
 def find_note(queries: RunQueries, path: str) -> NoteView | None:
     """Returns the note or folder at `path`, or None."""
-    if not queries.has_version(NOTE_VERSION):
-        return None
     row = queries.database.one(
-        f"SELECT {_columns(queries)} FROM note WHERE path = ? AND deleted IS NULL", (path,)
+        f"SELECT {_COLUMNS} FROM note WHERE path = ? AND deleted IS NULL", (path,)
     )
     return None if row is None else NoteView(*row)
 
@@ -75,10 +68,8 @@ def find_note(queries: RunQueries, path: str) -> NoteView | None:
 def list_notes(queries: RunQueries, folder: str, limit: int, after: str = "") -> list[NoteView]:
     """Returns the notes and folders directly in a folder, in the order of their paths, beginning
     after `after`."""
-    if not queries.has_version(NOTE_VERSION):
-        return []
     rows = queries.database.query(
-        f"SELECT {_columns(queries)} FROM note WHERE folder = ? AND path > ? AND deleted IS NULL"
+        f"SELECT {_COLUMNS} FROM note WHERE folder = ? AND path > ? AND deleted IS NULL"
         " ORDER BY path LIMIT ?",
         (folder, after, limit),
     )
@@ -87,10 +78,8 @@ def list_notes(queries: RunQueries, folder: str, limit: int, after: str = "") ->
 
 def list_deleted(queries: RunQueries, limit: int) -> list[tuple[NoteView, int]]:
     """Returns notes that can be restored, with the time of their deletion, newest first."""
-    if not queries.has_version(NOTE_VERSION):
-        return []
     rows = queries.database.query(
-        f"SELECT {_columns(queries)}, deleted FROM note WHERE deleted IS NOT NULL"
+        f"SELECT {_COLUMNS}, deleted FROM note WHERE deleted IS NOT NULL"
         " AND kind != 'folder' ORDER BY deleted DESC, id DESC LIMIT ?",
         (limit,),
     )
@@ -100,9 +89,7 @@ def list_deleted(queries: RunQueries, limit: int) -> list[tuple[NoteView, int]]:
 def note_history(queries: RunQueries, path: str) -> list[NoteVersionView]:
     """Returns the kept versions of a note, newest first. If no note exists at the path, returns
     those of the deleted one."""
-    if not queries.has_version(NOTE_VERSION):
-        return []
-    by_program = "origin != 0" if queries.has_version(SYNC_VERSION) else "0"
+    by_program = "origin != 0"
     rows = queries.database.query(
         f"SELECT version, hash, size, saved, author, {by_program} FROM note_version WHERE note ="
         " (SELECT id FROM note WHERE path = ? AND kind != 'folder'"
@@ -138,8 +125,6 @@ def note_changes(queries: RunQueries, after: int, limit: int) -> NoteChanges:
 
 def has_notes_deleted_before(queries: RunQueries, before: int) -> bool:
     """Returns True if notes were deleted before that time and can still be restored."""
-    if not queries.has_version(NOTE_VERSION):
-        return False
     found = queries.database.one("SELECT 1 FROM note WHERE deleted < ? LIMIT 1", (before,))
     return found is not None
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from grampus.domain.note_path import folder_of, is_notebook
-from grampus.ledger.apply_versions import CHOICE_VERSION, SYNC_VERSION
+from grampus.ledger.apply_versions import CHOICE_VERSION
 from grampus.ledger.notes.events import NoteChanged
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
@@ -47,18 +47,13 @@ def _read(tx: RunTransaction, where: str, path: str) -> NoteRow | None:
     return None if row is None else NoteRow(*row)
 
 
-def folder_limit(tx: RunTransaction) -> int:
-    """Returns the number of notes and folders from which a folder is not moved or deleted."""
-    return MAX_NOTES_IN_FOLDER if tx.version >= SYNC_VERSION else MAX_NOTES_PER_COMMAND
-
-
 def inside(tx: RunTransaction, folder: str) -> list[tuple[int, str]]:
     """Returns id and path of all notes and folders in a folder, up to the limit of a command."""
     found: list[tuple[int, str]] = tx.db.query(
         # "0" is the character that follows "/".
         "SELECT id, path FROM note WHERE path > ? AND path < ? AND deleted IS NULL"
         " ORDER BY path LIMIT ?",
-        (f"{folder}/", f"{folder}0", folder_limit(tx)),
+        (f"{folder}/", f"{folder}0", MAX_NOTES_IN_FOLDER),
     )
     return found
 

@@ -5,13 +5,6 @@ from __future__ import annotations
 
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Notebook
-from grampus.ledger.apply_versions import (
-    FOLLOWING_VERSION,
-    NOTE_VERSION,
-    PARTIAL_VERSION,
-    SYNC_VERSION,
-    TIMED_OUT_NOTEBOOK_VERSION,
-)
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.run_inputs import STARTING, after_deletion, after_start, after_start_by_task
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -27,7 +20,7 @@ def keep_notes(tx: RunTransaction, run: str) -> None:
     if found is None:
         return
     graph = tx.graph(*found)
-    column, value = (", author", ", v.author") if tx.version >= SYNC_VERSION else ("", "")
+    column, value = (", author", ", v.author")
     for index in graph.notes:
         action = graph.tasks[index].action
         assert isinstance(action, Notebook)
@@ -50,12 +43,10 @@ def forget_notes(tx: RunTransaction, run: str) -> None:
 def keep_output(handler: Handler, tx: RunTransaction, command: ReportAttempt) -> object:
     """Stores the output of a failed attempt, which is the notebook with the cells that were
     executed."""
-    has_failed = command.state == AttemptState.FAILED or (
-        command.state == AttemptState.TIMED_OUT and tx.version >= TIMED_OUT_NOTEBOOK_VERSION
-    )
+    has_failed = command.state == AttemptState.FAILED or (command.state == AttemptState.TIMED_OUT)
     if command.output is None or not has_failed:
         return handler(tx, command)
-    if tx.version >= PARTIAL_VERSION and command.output.encoding != "notebook":
+    if command.output.encoding != "notebook":
         return handler(tx, command)
     live = tx.db.one(
         "SELECT run, task FROM attempt WHERE session = ? AND n = ? AND ended IS NULL",
@@ -73,7 +64,6 @@ def keep_output(handler: Handler, tx: RunTransaction, command: ReportAttempt) ->
 
 
 OF_RUNS = Subject(
-    NOTE_VERSION,
     wraps=[
         after_start(keep_notes, lambda graph: graph.notes, *STARTING),
         after_start_by_task(keep_notes),
@@ -81,6 +71,4 @@ OF_RUNS = Subject(
         around(keep_output, ReportAttempt, ReportAttempt2),
     ],
 )
-OF_EVENTS = Subject(
-    FOLLOWING_VERSION, wraps=[after_start(keep_notes, lambda graph: graph.notes, FireEvent)]
-)
+OF_EVENTS = Subject(wraps=[after_start(keep_notes, lambda graph: graph.notes, FireEvent)])

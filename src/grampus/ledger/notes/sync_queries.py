@@ -13,7 +13,6 @@ import msgspec
 
 from grampus.domain.note_path import is_within
 from grampus.domain.note_sync import Entry, FolderChanges, Move
-from grampus.ledger.apply_versions import SYNC_VERSION
 from grampus.ledger.notes.events import NoteChanged
 from grampus.ledger.notes.history import KEEP_RELEASED_MS, OF_PEOPLE, PERSON
 from grampus.ledger.notes.queries import newest_revision
@@ -30,18 +29,11 @@ _ENTRIES = (
 )
 
 
-def can_sync(queries: RunQueries) -> bool:
-    """Returns True if the ledger has the apply version for working copies and large notes."""
-    return queries.has_version(SYNC_VERSION)
-
-
 def folder_changes(
     queries: RunQueries, folder: str, cursor: str, history: str, is_whole: bool = False
 ) -> FolderChanges | None:
     """Returns what has changed below a folder since the answer with this cursor, or None before
     apply version 8. `history` names the history of the cluster. `is_whole` lists everything."""
-    if not can_sync(queries):
-        return None
     db = queries.database
     with db.transaction():
         ((newest, at),) = db.query("SELECT revision, at FROM note_state")
@@ -150,7 +142,7 @@ def sizes_of_versions(queries: RunQueries, hashes: Sequence[str]) -> dict[str, i
 
 def notes_size(queries: RunQueries) -> int:
     """Returns the bytes of all notes with their versions; 0 before apply version 8."""
-    size: int = queries.database.value("SELECT size FROM note_state") if can_sync(queries) else 0
+    size: int = queries.database.value("SELECT size FROM note_state")
     return size
 
 
@@ -166,8 +158,6 @@ def removable_size(queries: RunQueries, of_people: bool) -> int:
 
 def released_blobs(queries: RunQueries, before: int) -> list[str]:
     """Returns the blobs that notes have released in the hour before that time, in wall ms."""
-    if not can_sync(queries):
-        return []
     found = queries.database.query(
         "SELECT hash FROM note_released WHERE at BETWEEN ? AND ?",
         (before - KEEP_RELEASED_MS, before),

@@ -6,7 +6,6 @@ from itertools import chain, repeat
 
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run_warnings import TOLERATED
-from grampus.ledger.apply_versions import BATCH_VERSION
 from grampus.ledger.runs.apply.maps import read_map, write_map
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning, withdraw_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -37,4 +36,4 @@ def mark_batches(tx: RunTransaction, command: MarkBatches) -> bool | Refusal:
     return True
 
 
-BATCHES = Subject(BATCH_VERSION, commands={MarkBatches: mark_batches})
+BATCHES = Subject(commands={MarkBatches: mark_batches})

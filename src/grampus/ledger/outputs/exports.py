@@ -12,7 +12,6 @@ from grampus.domain.flow.elements import PARAM_INPUT
 from grampus.domain.run import Value
 from grampus.domain.values.export import RESULT
 from grampus.ledger.access.rows import has_users
-from grampus.ledger.apply_versions import EXPORT_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.isolation.queries import team_of_version
 from grampus.ledger.outputs.commands import SubmitExport
@@ -95,4 +94,4 @@ def export_inputs(queries: RunQueries, export: str) -> dict[str, Value]:
     return {RESULT + PARAM_INPUT: output.value} if output and output.value else {}
 
 
-EXPORTS = Subject(EXPORT_VERSION, contains={SubmitExport: submit_export})
+EXPORTS = Subject(contains={SubmitExport: submit_export})

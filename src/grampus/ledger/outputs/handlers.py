@@ -15,7 +15,6 @@ from grampus.domain.training.outcome import KeptFiles
 from grampus.domain.values.layout import refusing_pickle
 from grampus.domain.values.trailer import Description, encode_trailer
 from grampus.ledger.alerts.raising import find_channels, write_alert
-from grampus.ledger.apply_versions import LARGE_VALUE_VERSION
 from grampus.ledger.notes.history import trim_released
 from grampus.ledger.outputs.commands import (
     MAX_HASHES,
@@ -116,7 +115,6 @@ def report_full_disk(tx: RunTransaction, command: ReportFullDisk) -> None:
 
 
 OUTPUTS = Subject(
-    LARGE_VALUE_VERSION,
     commands={
         KeepListed: keep_listed,
         ReleaseListed: release_listed,

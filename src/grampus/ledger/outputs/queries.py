@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import LARGE_VALUE_VERSION
 from grampus.ledger.outputs.commands import ReleaseListed, ReleaseOutputs
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -17,8 +16,6 @@ UNUSED_LISTS = (
 
 def next_release(queries: RunQueries, now: int) -> ReleaseOutputs | ReleaseListed | None:
     """Returns the next command that frees space, or None if nothing is due."""
-    if not queries.has_version(LARGE_VALUE_VERSION):
-        return None
     if queries.database.one("SELECT 1 FROM output_expiry WHERE due <= ? LIMIT 1", (now,)):
         return ReleaseOutputs(now)
     unused = queries.database.value(f"{UNUSED_LISTS} LIMIT 1")

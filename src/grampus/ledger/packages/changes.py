@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.definition.pins import Pins
-from grampus.ledger.apply_versions import PACKAGE_VERSION
 from grampus.ledger.packages.queries import list_resolutions, read_generation
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.story import listed
@@ -14,7 +13,7 @@ _MAX_NAMED = 5
 def describe_package_changes(queries: RunQueries, workflow: str, version: int) -> str:
     """Returns a note for a rollback to `version`, or "" if its packages are the same."""
     db = queries.database
-    if not queries.has_version(PACKAGE_VERSION) or not read_generation(db, workflow):
+    if not read_generation(db, workflow):
         return ""
     sql = "SELECT id FROM run WHERE workflow = ? AND version <= ? ORDER BY seq DESC LIMIT 1"
     run = db.value(sql, (workflow, version))

@@ -7,7 +7,6 @@ from itertools import pairwise
 import msgspec
 
 from grampus.domain.definition.pins import digest_of
-from grampus.ledger.apply_versions import GROUP_PINS_VERSION, PACKAGE_VERSION
 from grampus.ledger.packages.commands import RecordPins, RefreshPackages
 from grampus.ledger.packages.queries import ListKey, read_generation, read_pins
 from grampus.ledger.runs.apply.rows.run_rows import read_run
@@ -36,7 +35,7 @@ def record_pins(tx: RunTransaction, command: RecordPins) -> bool | Refusal:
         run.workflow,
         read_generation(tx.db, run.workflow, run.id),
         graph.package_lists[command.index],
-        group if tx.version >= GROUP_PINS_VERSION else None,
+        group,
     )
     if read_pins(tx.db, key, command.requirements, command.platform) is not None:
         return False
@@ -110,7 +109,6 @@ def _delete(tx: RunTransaction, condition: str, workflow: str, *values: int) -> 
 
 
 PACKAGES = Subject(
-    PACKAGE_VERSION,
     commands={RecordPins: record_pins, RefreshPackages: refresh_packages},
     wraps=(after(reconcile_changed, RefreshPackages), around(delete_with_runs, DeleteRun, Retain)),
 )

@@ -8,8 +8,6 @@ from msgspec import Struct
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.definition.pins import Pins, decode_pins, public_versions
-from grampus.ledger.apply_versions import GROUP_PINS_VERSION
-from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
@@ -58,11 +56,6 @@ class ResolutionView(Struct, frozen=True):
 class ListView(Struct, frozen=True):
     tasks: list[str]
     resolutions: list[ResolutionView]
-
-
-def group_of(queries: RunQueries, graph: Graph, index: int) -> str | None:
-    """Returns `ListKey.group` for a task."""
-    return graph.task(index).group if queries.has_version(GROUP_PINS_VERSION) else None
 
 
 def _of_list(key: ListKey) -> str:
@@ -162,7 +155,7 @@ def list_resolutions(
     generation = read_generation(db, workflow, run)
     lists: dict[ListKey, ListView] = {}
     for index, name in graph.package_lists.items():
-        key = ListKey(workflow, generation, name, group_of(queries, graph, index))
+        key = ListKey(workflow, generation, name, graph.task(index).group)
         if key not in lists:
             lists[key] = ListView([], _read_resolutions(db, key))
         lists[key].tasks.append(graph.tasks[index].name)

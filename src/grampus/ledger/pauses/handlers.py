@@ -6,7 +6,6 @@ outlasts its pause.
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import PAUSE_END_VERSION
 from grampus.ledger.pauses.commands import EndPause, PauseProject, PauseUntil
 from grampus.ledger.runs.apply.rows.pause_rows import Kind, Pause, read_pause, set_end
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -73,10 +72,7 @@ def clear_end(
         set_end(tx, command.at, "workflow", command.name, Pause())
 
 
-CLEARED_ENDS = Subject(
-    PAUSE_END_VERSION, wraps=[after(clear_end, PauseSchedule, PauseWorkflow, DeleteWorkflow)]
-)
+CLEARED_ENDS = Subject(wraps=[after(clear_end, PauseSchedule, PauseWorkflow, DeleteWorkflow)])
 PAUSES = Subject(
-    PAUSE_END_VERSION,
     contains={PauseUntil: pause_until, EndPause: end_pause, PauseProject: pause_project},
 )

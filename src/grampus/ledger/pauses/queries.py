@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import PAUSE_END_VERSION
 from grampus.ledger.runs.apply.rows.pause_rows import Kind
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -20,7 +19,7 @@ WHERE m.source = ? ORDER BY s.workflow
 
 def list_ends(queries: RunQueries, limit: int) -> list[tuple[int, Kind, str]]:
     """Returns the end, kind and name of pauses, the earliest first."""
-    return queries.database.query(_ENDS, (limit,)) if queries.has_version(PAUSE_END_VERSION) else []
+    return queries.database.query(_ENDS, (limit,))
 
 
 def schedules_of_project(queries: RunQueries, project: str) -> tuple[str, ...]:

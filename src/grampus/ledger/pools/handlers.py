@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from grampus.domain.workflow import Workflow
-from grampus.ledger.apply_versions import MISSING_POOLS_VERSION, POOL_VERSION, RATE_VERSION
+from grampus.ledger.apply_versions import POOL_VERSION
 from grampus.ledger.pools.commands import DeletePool, SetPool, SetPoolRate
 from grampus.ledger.pools.events import PoolChanged
 from grampus.ledger.runs.apply.pool_places import describe_batch, read_rate
@@ -129,7 +129,7 @@ def _refuse_unknown(
     task = next(task.name for task in workflow.tasks for claim in task.claims if claim.pool == pool)
     text = f"tasks.{task}.pool: there is no pool {pool}. Create it first, such as with"
     text += f" `grampus pool set {pool} 3`"
-    if others and tx.version >= MISSING_POOLS_VERSION:
+    if others:
         commands = [f"`grampus pool set {each} 3`" for each in others]
         text += f". The workflow also needs {listed(commands, _MAX_NAMES)}"
     return Refusal("conflict", text)
@@ -144,8 +144,7 @@ def forget_trials(tx: RunTransaction, command: Retain, answer: object) -> None:
 
 
 POOLS = Subject(
-    POOL_VERSION,
     commands={SetPool: set_pool, DeletePool: delete_pool},
     wraps=[around(check_pools, ApplyWorkflow2, SubmitTrial), after(forget_trials, Retain)],
 )
-RATES = Subject(RATE_VERSION, commands={SetPoolRate: set_pool_rate})
+RATES = Subject(commands={SetPoolRate: set_pool_rate})

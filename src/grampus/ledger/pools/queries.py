@@ -9,7 +9,6 @@ from collections.abc import Iterator, Mapping
 from msgspec import Struct
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
-from grampus.ledger.apply_versions import POOL_VERSION, RATE_VERSION
 from grampus.ledger.runs.airflow_waits import pool_claims
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -68,16 +67,13 @@ class PoolView(Struct, frozen=True):
 def list_pools(queries: RunQueries, now: int, visible: Visible = ALL_NAMES) -> list[PoolView]:
     """Returns all pools by name. `now` is the wall time in ms. Only `visible` workflows are
     named, but all count."""
-    if not queries.has_version(POOL_VERSION):
-        return []
     db = queries.database
     with db.transaction():
         pools = list(db.query("SELECT name, places, used, changed, author FROM pool ORDER BY name"))
         if not pools:
             return []
         rates = {}
-        if queries.has_version(RATE_VERSION):
-            rates = dict(db.query("SELECT name, rate FROM pool WHERE rate != ''"))
+        rates = dict(db.query("SELECT name, rate FROM pool WHERE rate != ''"))
         free = {name: places - used for name, places, used, _, _ in pools}
         waiting = Counter(_read_waiting(queries, now, free))
         holders: dict[str, list[HolderView]] = {}

@@ -11,12 +11,6 @@ from typing import Any
 
 import msgspec
 
-from grampus.ledger.apply_versions import (
-    BOUND_CALL_VERSION,
-    EDIT_LOOP_VERSION,
-    FILE_DATE_VERSION,
-    PUBLISHING_VERSION,
-)
 from grampus.ledger.commands import Refusal
 from grampus.ledger.publishing.commands import (
     Member,
@@ -98,10 +92,9 @@ def apply_members(handlers: Handlers, tx: RunTransaction, members: Sequence[Memb
     for index, member in enumerate(members):
         if member.name in starting and not isinstance(answer := answers[index], Refusal):
             answers[index] = check_starts(tx, tx.definition(member.name, answer[0])) or answer
-    if tx.version >= BOUND_CALL_VERSION and not any(isinstance(x, Refusal) for x in answers):
+    if not any(isinstance(x, Refusal) for x in answers):
         bind_versions(tx, {m.name: a[0] for m, a in zip(members, answers, strict=True)}, starting)
-        if tx.version >= FILE_DATE_VERSION:
-            date_newcomers(tx.db, {m.name: a for m, a in zip(members, answers, strict=True)})
+        date_newcomers(tx.db, {m.name: a for m, a in zip(members, answers, strict=True)})
     return answers
 
 
@@ -109,9 +102,7 @@ def _delete_abandoned(tx: RunTransaction, at: int) -> None:
     tx.db.execute("DELETE FROM staged_part WHERE at < ?", (at - STAGED_LIFE_MS,))
 
 
-PUBLISHING = Subject(
-    PUBLISHING_VERSION, commands={StagePart: stage_part}, contains={PublishAll: publish_all}
-)
+PUBLISHING = Subject(commands={StagePart: stage_part}, contains={PublishAll: publish_all})
 
 
 def apply_as_trial(handlers: Handlers, tx: RunTransaction, command: SubmitTrialPart) -> object:
@@ -119,7 +110,7 @@ def apply_as_trial(handlers: Handlers, tx: RunTransaction, command: SubmitTrialP
     return handlers[SubmitTrial](tx, command)
 
 
-TRIAL_PARTS = Subject(EDIT_LOOP_VERSION, contains={SubmitTrialPart: apply_as_trial})
+TRIAL_PARTS = Subject(contains={SubmitTrialPart: apply_as_trial})
 
 
 def submit_trial_group(handlers: Handlers, tx: RunTransaction, command: SubmitTrialGroup) -> object:
@@ -137,4 +128,4 @@ def submit_trial_group(handlers: Handlers, tx: RunTransaction, command: SubmitTr
     return answer
 
 
-TRIAL_CALLEES = Subject(BOUND_CALL_VERSION, contains={SubmitTrialGroup: submit_trial_group})
+TRIAL_CALLEES = Subject(contains={SubmitTrialGroup: submit_trial_group})

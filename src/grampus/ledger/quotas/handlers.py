@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from grampus.domain.access.roles import overlap
 from grampus.domain.resources.quota import MAX_QUOTAS
-from grampus.ledger.apply_versions import QUOTA_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.quotas.commands import DeleteQuota, SetQuota
 from grampus.ledger.quotas.events import QuotaChanged
@@ -40,4 +39,4 @@ def delete_quota(tx: RunTransaction, command: DeleteQuota) -> str | Refusal:
     return "deleted"
 
 
-QUOTAS = Subject(QUOTA_VERSION, commands={SetQuota: set_quota, DeleteQuota: delete_quota})
+QUOTAS = Subject(commands={SetQuota: set_quota, DeleteQuota: delete_quota})

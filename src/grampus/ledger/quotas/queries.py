@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.resources.quota import Quota
-from grampus.ledger.apply_versions import QUOTA_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
@@ -14,4 +13,4 @@ def read_quotas(db: Database) -> tuple[Quota, ...]:
 
 
 def list_quotas(queries: RunQueries) -> tuple[Quota, ...]:
-    return read_quotas(queries.database) if queries.has_version(QUOTA_VERSION) else ()
+    return read_quotas(queries.database)

@@ -21,7 +21,6 @@ from grampus.domain.service import WORKBENCH
 from grampus.domain.values.export import acts_for
 from grampus.domain.workflow import Workflow
 from grampus.ledger.access.rows import actor_grants, has_users
-from grampus.ledger.apply_versions import RESERVATION_VERSION
 from grampus.ledger.bookings.commands import StartBooked
 from grampus.ledger.commands import Refusal
 from grampus.ledger.keys.join_tokens import worker_group
@@ -224,7 +223,6 @@ _PUBLISHING = (
     ApplyService, RestartService, RollBackService, ScaleService,
 )  # fmt: skip
 RESERVATIONS = Subject(
-    RESERVATION_VERSION,
     commands={ReserveGroups: reserve_groups, UnreserveGroups: unreserve_groups},
     wraps=[
         around(check_worker, OpenWorkerSession, OpenWorkerSession2),

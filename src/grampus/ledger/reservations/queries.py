@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.access.reservations import Reservation, barred_in, find_misplaced
-from grampus.ledger.apply_versions import RESERVATION_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
@@ -15,7 +14,7 @@ def read_reservations(db: Database) -> list[Reservation]:
 
 
 def list_reservations(queries: RunQueries) -> list[Reservation]:
-    return read_reservations(queries.database) if queries.has_version(RESERVATION_VERSION) else []
+    return read_reservations(queries.database)
 
 
 def read_barred(queries: RunQueries, group: str) -> tuple[str, ...]:
@@ -26,7 +25,7 @@ def read_barred(queries: RunQueries, group: str) -> tuple[str, ...]:
 def list_misplaced(queries: RunQueries, reserved: list[Reservation]) -> list[str]:
     """Returns the published workflows and running services that these reservations would stop.
     It decodes every definition, which would take too long in `apply`."""
-    if not reserved or not queries.has_version(RESERVATION_VERSION):
+    if not reserved:
         return []
     found = []
     rows = queries.database.query(
@@ -43,8 +42,6 @@ def list_misplaced(queries: RunQueries, reserved: list[Reservation]) -> list[str
 
 def list_token_groups(queries: RunQueries) -> dict[str, str]:
     """Returns the groups that join tokens name, by the ID of the token."""
-    if not queries.has_version(RESERVATION_VERSION):
-        return {}
     return dict(queries.database.query("SELECT token, grp FROM join_group ORDER BY token"))
 
 

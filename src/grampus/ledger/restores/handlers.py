@@ -8,7 +8,6 @@ releasing doesn't resume it.
 from __future__ import annotations
 
 from grampus.domain.run import RunState
-from grampus.ledger.apply_versions import RESTORE_VERSION
 from grampus.ledger.backfills.apply import steer_backfill
 from grampus.ledger.backfills.commands import SteerBackfill
 from grampus.ledger.commands import Refusal
@@ -116,7 +115,6 @@ def note_peers(tx: RunTransaction, command: NotePeers) -> None:
 
 
 RESTORES = Subject(
-    RESTORE_VERSION,
     commands={
         MarkRestored: mark_restored,
         DecideHeld: decide_held,

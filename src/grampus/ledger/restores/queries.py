@@ -9,7 +9,7 @@ from msgspec import Struct
 from grampus.domain.access.people import TokenKind, is_group
 from grampus.domain.access.table import AccessTable
 from grampus.domain.schedules.event_schedule import HOOK_TOPICS
-from grampus.ledger.apply_versions import HELD_USER_VERSION, RESTORE_VERSION
+from grampus.ledger.apply_versions import HELD_USER_VERSION
 from grampus.ledger.runs.apply.rows.held_rows import RESTORE
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.topics.queries import HookView
@@ -61,8 +61,6 @@ def unfinished_runs(db: Database) -> list[UnfinishedRun]:
 
 def list_held(queries: RunQueries) -> list[Held]:
     """Returns the runs, oldest first, and then the backfills."""
-    if not queries.has_version(RESTORE_VERSION):
-        return []
     db = queries.database
     runs = db.query(
         "SELECT r.id, 'run', r.workflow, (SELECT tick FROM run_tick t WHERE t.run = r.id)"

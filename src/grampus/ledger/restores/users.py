@@ -47,7 +47,7 @@ def release_user(handler: Handler, tx: RunTransaction, command: DecideHeld) -> o
 
 
 HELD_USERS = Subject(
-    HELD_USER_VERSION,
+    since=HELD_USER_VERSION,
     wraps=[
         after(hold_users, MarkRestored),
         after(hold_hooks, MarkRestored),

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import msgspec
 
-from grampus.ledger.apply_versions import PROCESS_VERSION, TEMPLATE_WARNING_VERSION, WARNING_VERSION
 from grampus.ledger.cache.entries import record_cache_use
 from grampus.ledger.run_warnings.commands import (
     AnnotateAttempt,
@@ -55,8 +54,6 @@ def warn_run(tx: RunTransaction, command: WarnRun) -> None:
         add_warning(tx, command.run, text, index=command.index, counts=False)
 
 
-OF_TEMPLATES = Subject(TEMPLATE_WARNING_VERSION, commands={WarnRun: warn_run})
-WARNINGS = Subject(WARNING_VERSION, commands={AnnotateAttempt: annotate_attempt})
-PROCESSES = Subject(
-    PROCESS_VERSION, commands={RecordProcess: record_process, RecordTransfers: record_transfers}
-)
+OF_TEMPLATES = Subject(commands={WarnRun: warn_run})
+WARNINGS = Subject(commands={AnnotateAttempt: annotate_attempt})
+PROCESSES = Subject(commands={RecordProcess: record_process, RecordTransfers: record_transfers})

@@ -11,7 +11,6 @@ from grampus.domain.airflow.requests import HandOver
 from grampus.domain.airflow.waiting import HOLDING_PRIORITY, Phase, frees_slots
 from grampus.domain.flow.elements import task_index
 from grampus.domain.workflow import PoolClaim, Task
-from grampus.ledger.apply_versions import DEFERRAL_VERSION
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
@@ -26,14 +25,12 @@ class WaitRow(NamedTuple):
     crashes: int
 
 
-def can_hand_over(db: Database, graph: Graph, index: int) -> bool:
-    if not (graph.is_airflow and frees_slots(graph.task(index))):
-        return False
-    return bool(db.value("SELECT value FROM meta WHERE key = 'apply_version'") >= DEFERRAL_VERSION)
+def can_hand_over(graph: Graph, index: int) -> bool:
+    return graph.is_airflow and frees_slots(graph.task(index))
 
 
 def read_wait(db: Database, graph: Graph, run: str, index: int) -> WaitRow | None:
-    if not can_hand_over(db, graph, index):
+    if not can_hand_over(graph, index):
         return None
     row = db.one(
         "SELECT hand_over, phase, holds, attempt, crashes FROM airflow_wait"

@@ -5,20 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from grampus.domain.datasets.formats import (
-    FIRST_FORMAT,
     FIRST_FORMAT_MARK,
     NEW_FORMAT_HASH,
-    NEWEST_FORMAT,
 )
 from grampus.domain.datasets.records import is_records
 from grampus.ledger.apply_versions import COMPRESSION_VERSION, PARTITION_VERSION
 from grampus.storage.sqlite import Database
-
-
-def choose_format(is_active: bool) -> int:
-    """Returns the format for a dataset that is new, or still in the first one. `is_active` says
-    whether the cluster has COMPRESSION_VERSION."""
-    return NEWEST_FORMAT if is_active else FIRST_FORMAT
 
 
 def has_new_format(db: Database, names: Iterable[str]) -> bool:
@@ -33,9 +25,8 @@ def has_new_format(db: Database, names: Iterable[str]) -> bool:
 
 def needed_by_datasets(db: Database, names: Collection[str]) -> int:
     """Returns the apply version that a worker has to know for these datasets, or 0."""
-    version = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
     sql = "SELECT 1 FROM partitioned_version WHERE name = ? LIMIT 1"
-    if version >= PARTITION_VERSION and any(db.one(sql, (name,)) for name in names):
+    if any(db.one(sql, (name,)) for name in names):
         return PARTITION_VERSION
-    is_compressed = version >= COMPRESSION_VERSION and has_new_format(db, names)
+    is_compressed = has_new_format(db, names)
     return COMPRESSION_VERSION if is_compressed else 0

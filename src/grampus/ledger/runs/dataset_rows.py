@@ -13,7 +13,6 @@ from grampus.domain.datasets.options import read_key
 from grampus.domain.datasets.versions import Content
 from grampus.domain.flow.elements import task_index
 from grampus.domain.workflow import PoolClaim
-from grampus.ledger.apply_versions import PARTITION_VERSION
 from grampus.ledger.runs.airflow_waits import read_wait
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
@@ -133,8 +132,7 @@ def read_blobs(db: Database, key: VersionKey) -> list[str]:
 
 def has_claims(db: Database) -> bool:
     """Returns True if any unfinished task names partitions that it writes."""
-    version = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-    return bool(version >= PARTITION_VERSION and db.one("SELECT 1 FROM partition_claim LIMIT 1"))
+    return bool(db.one("SELECT 1 FROM partition_claim LIMIT 1"))
 
 
 def read_writer(

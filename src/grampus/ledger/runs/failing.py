@@ -9,13 +9,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from grampus.domain.run import RunState
-from grampus.ledger.apply_versions import (
-    DATASET_VERSION,
-    DATE_VERSION,
-    SUCCEEDED_TICKS_VERSION,
-    TRIAL_VERSION,
-)
-from grampus.ledger.runs.former_names import lives_of, read_apply_version
+from grampus.ledger.runs.former_names import lives_of
 from grampus.storage.sqlite import Database
 
 #: How many of the newest runs with each state are searched.
@@ -62,17 +56,12 @@ class NewestDate(NamedTuple):
         return newest
 
 
-def no_trial(apply_version: int) -> str:
-    """Returns the SQL condition that the row `run` is no trial, and doesn't come from one."""
-    conditions = ["1"]
-    if apply_version >= TRIAL_VERSION:
-        conditions.append(
-            "NOT EXISTS (SELECT 1 FROM workflow_version v"
-            " WHERE v.name = run.workflow AND v.version = run.version AND v.trial)"
-        )
-    if apply_version >= DATASET_VERSION:
-        conditions.append("NOT EXISTS (SELECT 1 FROM trial_run t WHERE t.run = run.id)")
-    return " AND ".join(conditions)
+#: The SQL condition that the row `run` is no trial, and doesn't come from one.
+NO_TRIAL = (
+    "NOT EXISTS (SELECT 1 FROM workflow_version v"
+    " WHERE v.name = run.workflow AND v.version = run.version AND v.trial)"
+    " AND NOT EXISTS (SELECT 1 FROM trial_run t WHERE t.run = run.id)"
+)
 
 
 def read_recorded(db: Database, workflow: str) -> NewestDate | None:
@@ -85,8 +74,7 @@ def read_recorded(db: Database, workflow: str) -> NewestDate | None:
 def search_runs(db: Database, workflow: str) -> NewestDate:
     newest, states = NewestDate(), (RunState.FAILED, RunState.SUCCEEDED)
     last = [max(_read_ended(db, workflow, state), default=None) for state in states]
-    if read_apply_version(db) >= SUCCEEDED_TICKS_VERSION:
-        last += map(EndedRun._make, db.query(_NEWEST_TICK, (workflow,)))
+    last += map(EndedRun._make, db.query(_NEWEST_TICK, (workflow,)))
     for run in sorted(filter(None, last)):
         newest = newest.after(run)
     return newest
@@ -94,10 +82,10 @@ def search_runs(db: Database, workflow: str) -> NewestDate:
 
 def read_failing(db: Database) -> dict[str, NewestDate]:
     """Returns the failing workflows."""
-    is_recorded, found = read_apply_version(db) >= DATE_VERSION, {}
-    may_fail = f"NOT has_endpoint AND {_RECORDED}" if is_recorded else _HAS_FAILURES
+    found = {}
+    may_fail = f"NOT has_endpoint AND {_RECORDED}"
     for (name,) in db.query(f"SELECT name FROM workflow WHERE deleted = 0 AND {may_fail}"):
-        newest = read_recorded(db, name) if is_recorded else None
+        newest = read_recorded(db, name)
         sql = "SELECT 1 FROM run WHERE id = ? AND state = 'FAILED'"
         if newest is None or not db.one(sql, (newest.run,)):  # It was retried or deleted since.
             newest = search_runs(db, name)
@@ -113,7 +101,7 @@ def failures_in_a_row(db: Database, workflow: str, newest: NewestDate) -> list[E
 
 
 def _read_ended(db: Database, workflow: str, state: RunState) -> list[EndedRun]:
-    sql = _ENDED.format(no_trial(read_apply_version(db)))
+    sql = _ENDED.format(NO_TRIAL)
     rows = (
         row
         for life in lives_of(db, workflow)

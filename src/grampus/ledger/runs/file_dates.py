@@ -40,11 +40,11 @@ def find_previous(
     return None if row is None else Previous(*row)
 
 
-def read_dates(db: Database, workflow: str, version: int, *, has_tables: bool = True) -> bytes:
+def read_dates(db: Database, workflow: str, version: int) -> bytes:
     """Returns the encoded `FileDates` of a version that exists."""
     sql = "SELECT dates FROM version_dates JOIN file_dates USING (hash)"
     key = workflow, version
-    if has_tables and (dates := db.value(f"{sql} WHERE workflow = ? AND version = ?", key)):
+    if dates := db.value(f"{sql} WHERE workflow = ? AND version = ?", key):
         return bytes(dates)
     at = db.value("SELECT applied_at FROM workflow_version WHERE name = ? AND version = ?", key)
     return FileDates(at).encode()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from grampus.ledger.apply_versions import DATE_VERSION, DELETION_VERSION
 from grampus.storage.sqlite import Database
 
 #: SQL expression for the present name of the workflow of the row `run`. Needs apply version 12.
@@ -21,30 +20,19 @@ class Life(NamedTuple):
     version: int = _NO_END
 
 
-def read_apply_version(db: Database) -> int:
-    version: int = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-    return version
-
-
-def has_dates(db: Database) -> bool:
-    return read_apply_version(db) >= DATE_VERSION
-
-
 def lives_of(db: Database, workflow: str) -> list[Life]:
     """Returns the names and versions whose runs count for a workflow, the present one last."""
-    version, key, lives, deleted = read_apply_version(db), (workflow,), [], None
-    if version >= DATE_VERSION:
-        sql = "SELECT name, after, version FROM former_name WHERE heir = ? ORDER BY name, version"
-        lives = list(map(Life._make, db.query(sql, key)))
-    if version >= DELETION_VERSION:
-        deleted = db.value("SELECT version FROM workflow_deletion WHERE workflow = ?", key)
+    key = (workflow,)
+    sql = "SELECT name, after, version FROM former_name WHERE heir = ? ORDER BY name, version"
+    lives = list(map(Life._make, db.query(sql, key)))
+    deleted = db.value("SELECT version FROM workflow_deletion WHERE workflow = ?", key)
     return [*lives, Life(workflow, deleted or 0)]
 
 
 def names_with_runs(db: Database, workflow: str) -> list[str]:
     """Returns the names whose active runs count against a workflow's limits, its own last."""
     sql = "SELECT name FROM former_name JOIN workflow USING (name, version) WHERE heir = ?"
-    rows = db.query(sql, (workflow,)) if has_dates(db) else []
+    rows = db.query(sql, (workflow,))
     return [*sorted(name for (name,) in rows), workflow]
 
 
@@ -57,13 +45,13 @@ def find_heir(db: Database, workflow: str) -> str | None:
 
 def workflow_of_run(db: Database, run: str) -> str:
     """Returns its present name, or "" if there is no such run."""
-    name = PRESENT_NAME if has_dates(db) else "workflow"
+    name = PRESENT_NAME
     return db.value(f"SELECT {name} FROM run WHERE id = ?", (run,)) or ""
 
 
 def present_name(db: Database, name: str) -> str:
     """Takes a workflow, or one of its tasks or schedules."""
-    heir = find_heir(db, name.partition("/")[0]) if has_dates(db) else None
+    heir = find_heir(db, name.partition("/")[0])
     return name if heir is None else with_workflow(name, heir)
 
 

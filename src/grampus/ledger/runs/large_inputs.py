@@ -9,7 +9,6 @@ from grampus.domain.run import IN_MEMORY_LIMIT
 from grampus.domain.training.job_files import max_kept
 from grampus.domain.workflow import Python, Task
 from grampus.ledger.apply_versions import (
-    COLUMN_VERSION,
     DEFERRAL_VERSION,
     LARGE_VALUE_VERSION,
     PARKING_VERSION,
@@ -47,7 +46,7 @@ def definitions_for(
         return max(needed, stored)
     if read_wait(db, graph, run, index):
         return max(needed, DEFERRAL_VERSION)
-    if graph.is_dynamic and _is_new_driver(graph.task(index)) and _version(db) >= PARKING_VERSION:
+    if graph.is_dynamic and _is_new_driver(graph.task(index)):
         return max(needed, PARKING_VERSION)
     if splits_files(graph.task(index)) and _resumes_split_files(db, run, index):
         return max(needed, SPLIT_VERSION)
@@ -68,12 +67,10 @@ def splits_files(task: Task) -> bool:
 
 def _resumes_split_files(db: Database, run: str, index: int) -> bool:
     """An attempt that resumes from a checkpoint gets the files of the one before it."""
-    return _version(db) >= SPLIT_VERSION and bool(db.one(_SPLIT_ARCHIVE, (run, index, 0, 0)))
+    return bool(db.one(_SPLIT_ARCHIVE, (run, index, 0, 0)))
 
 
 def _reads_split_files(db: Database, graph: Graph, run: str, index: int, up: int) -> bool:
-    if _version(db) < SPLIT_VERSION:
-        return False
     if graph.tasks[up].name not in references_of(graph.task(index)).folders:
         return False
     return bool(db.one(_SPLIT_ARCHIVE, (run, up, element_index(up, 0), element_index(up + 1, 0))))
@@ -84,19 +81,13 @@ def _is_new_driver(task: Task) -> bool:
     return isinstance(task.action, Python) and SUSPENDS in task.action.args
 
 
-def _version(db: Database) -> int:
-    return int(db.value("SELECT value FROM meta WHERE key = 'apply_version'"))
-
-
 def _is_large(db: Database, run: str, task: int) -> bool:
     sql = "SELECT blob, size FROM output WHERE run = ? AND task = ? AND blob NOT NULL"
     if (row := db.one(sql, (run, task))) is None:
         return False
-    if (version := _version(db)) < LARGE_VALUE_VERSION:
-        return False
     blob, size = row
-    if version >= COLUMN_VERSION and db.one(_SPLIT_RESULT, (blob,)):
+    if db.one(_SPLIT_RESULT, (blob,)):
         return True
-    element_size = _ANY_ELEMENT_SIZE if version >= COLUMN_VERSION else _ELEMENT_SIZE
+    element_size = _ANY_ELEMENT_SIZE
     # A list that is much smaller than one of its elements consists of references.
     return bool(size > IN_MEMORY_LIMIT or 2 * size < (db.value(element_size, (blob,)) or 0))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from grampus.ledger.apply_versions import KEPT_EVENT_VERSION
 from grampus.storage.sqlite import Database
 
 _OF_DATE = """
@@ -71,8 +70,7 @@ def describe_later_run(db: Database, run: str) -> str:
 def _find_group(db: Database, run: str) -> tuple[str, str] | None:
     """Returns the schedule of its event, and the event's value of `overlap_by`."""
     request = db.value(_EVENT_REQUEST, (run,))
-    version = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-    if request is None or version < KEPT_EVENT_VERSION:
+    if request is None:
         return None
     schedule, _, event = request.removeprefix("event:").rpartition(":")
     sql = "SELECT grp FROM event_start WHERE schedule = ? AND event = ?"

@@ -19,7 +19,6 @@ from grampus.domain.datasets.partition_selection import (
     select_states,
 )
 from grampus.domain.datasets.partitions import Partition
-from grampus.ledger.apply_versions import PARTITION_VERSION
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
     latest_key,
@@ -62,11 +61,6 @@ class StoredPartition(NamedTuple):
     at: int
 
 
-def has_partitions(db: Database) -> bool:
-    version: int = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-    return version >= PARTITION_VERSION
-
-
 def as_json(value: object) -> str:
     """With `json_each`, one statement handles thousands of rows without the interpreter's lock."""
     return msgspec.json.encode(value).decode()
@@ -74,7 +68,7 @@ def as_json(value: object) -> str:
 
 def read_shape(db: Database, key: VersionKey) -> Shape | None:
     """Returns None if the version doesn't exist, or isn't partitioned."""
-    if not key.version or not has_partitions(db):
+    if not key.version:
         return None
     sql = "SELECT depth, count, since FROM partitioned_version"
     row = db.one(f"{sql} WHERE name = ? AND line = ? AND version = ?", key)
@@ -261,4 +255,5 @@ def find_intact(db: Database, name: str, blob: str) -> tuple[str, int | None] | 
     ) FROM dataset_partition d INDEXED BY dataset_partition_by_content
     WHERE content IN ({needing}) AND content > 0 AND name = ?1 AND line = '' ORDER BY part LIMIT 1
     """
-    return db.one(sql, (name, blob)) if has_partitions(db) else None
+    found: tuple[str, int | None] | None = db.one(sql, (name, blob))
+    return found

@@ -7,7 +7,6 @@ counts beside it.
 from __future__ import annotations
 
 from grampus.domain.reruns.selection import UNFINISHED
-from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.storage.sqlite import Database
 
 #: SQL condition for the row `e` of `rerun`, and its row `r` of `run`.
@@ -32,11 +31,7 @@ WITH RECURSIVE later (id) AS (
 """
 
 
-def has_repairs(db: Database) -> bool:
-    return bool(db.value("SELECT value FROM meta WHERE key = 'apply_version'") >= RERUN_VERSION)
-
-
 def newest_repair(db: Database, run: str) -> tuple[str, str] | None:
     """Returns the ID and state of the run that has taken the place of `run`, if there is one."""
-    row = db.one(_NEWEST, (run,)) if has_repairs(db) else None
+    row = db.one(_NEWEST, (run,))
     return None if row is None else (row[0], row[1])

@@ -10,32 +10,21 @@ from grampus.domain.definition.polling import looking_limit, poll_interval
 from grampus.domain.definition.retry_rule import Failure, asked_delay, covers
 from grampus.domain.run import ELEMENT_FAILED, OUTPUT_NOT_KEPT, SECRET_IN_RESULT, AttemptState
 from grampus.domain.workflow import Retry, Task
-from grampus.ledger.apply_versions import (
-    BATCH_VERSION,
-    KEPT_OUTPUT_VERSION,
-    RATE_VERSION,
-    SECRET_VERSION,
-)
 from grampus.ledger.runs.commands import ReportAttempt
 
-#: The exceptions that are never retried, and the apply version from which that holds.
-_FINAL_SINCE = {
-    SECRET_IN_RESULT: SECRET_VERSION,
-    OUTPUT_NOT_KEPT: KEPT_OUTPUT_VERSION,
-    ELEMENT_FAILED: BATCH_VERSION,
-}
+#: The exceptions that are never retried.
+_FINAL = (SECRET_IN_RESULT, OUTPUT_NOT_KEPT, ELEMENT_FAILED)
 
 
-def may_retry(retry: Retry, command: ReportAttempt, version: int) -> bool:
-    """Returns True if the failure may be retried under this apply version."""
+def may_retry(retry: Retry, command: ReportAttempt) -> bool:
+    """Returns True if the failure may be retried."""
     failure = Failure(command.exit, command.exception, command.state == AttemptState.TIMED_OUT)
-    final = [name for name, since in _FINAL_SINCE.items() if version >= since]
-    return covers(retry, failure, final)
+    return covers(retry, failure, _FINAL)
 
 
-def least_delay(task: Task, command: ReportAttempt, version: int) -> int:
+def least_delay(task: Task, command: ReportAttempt) -> int:
     """Returns the ms that a failed attempt has asked to wait."""
-    return asked_delay(task.retry, command.exception) if version >= RATE_VERSION else 0
+    return asked_delay(task.retry, command.exception)
 
 
 def longest_delay(retry: Retry) -> int:

@@ -9,16 +9,9 @@ from msgspec.structs import replace
 from grampus.domain.service import ENDPOINT_TASK, WORKBENCH
 from grampus.domain.workflow import Workflow, read_workflow
 from grampus.ledger.access.scopes import inherit_scope
-from grampus.ledger.apply_versions import (
-    MODEL_VERSION,
-    RETIRING_VERSION,
-    ROLLBACK_VERSION,
-    SCALING_VERSION,
-    UNUSED_VERSION,
-)
 from grampus.ledger.models.rejections import Definitions
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.apply.workflows.workflows import apply_workflow_2, check_needed_version
+from grampus.ledger.runs.apply.workflows.workflows import apply_workflow, check_needed_version
 from grampus.ledger.runs.commands import ApplyWorkflow2, Refusal, pack_definition, unpack_definition
 from grampus.ledger.runs.events import WorkflowDeleted
 from grampus.ledger.services.commands import (
@@ -71,7 +64,7 @@ def apply_service(tx: RunTransaction, command: ApplyService) -> tuple[int, bool]
     complete = fill_in_version(tx, workflow)
     if isinstance(complete, Refusal):
         return complete
-    if tx.version >= ROLLBACK_VERSION and known is not None:
+    if known is not None:
         version = tx.db.value("SELECT version FROM service WHERE name = ?", (command.name,))
         newest = tx.graph(command.name, version).workflow
         recording = keep_recording(newest, complete)
@@ -83,7 +76,7 @@ def apply_service(tx: RunTransaction, command: ApplyService) -> tuple[int, bool]
             return _change_recording(tx, command, version, recording)
         if fingerprint(complete) != fingerprint(newest):
             release_files(tx, command.name)
-    if tx.version >= SCALING_VERSION and command.replicas == 0:
+    if command.replicas == 0:
         # This service isn't asleep: the user wants no replicas.
         tx.db.execute("UPDATE service SET scaled_for = NULL WHERE name = ?", (command.name,))
     packed = command.packed if complete is workflow else pack_definition(complete.content())
@@ -137,7 +130,7 @@ def _change_recording(
 
 def _publish(tx: RunTransaction, at: int, name: str, packed: bytes) -> tuple[int, bool] | Refusal:
     # All features of services belong to apply version 3, and so does this code.
-    answer = apply_workflow_2(tx, ApplyWorkflow2(at, name, 3, packed))
+    answer = apply_workflow(tx, ApplyWorkflow2(at, name, 3, packed))
     if not isinstance(answer, Refusal):
         version, is_new = answer
         mark_workflow(tx, name, version)
@@ -208,7 +201,7 @@ def start_update(
     if isinstance(answer, Refusal):
         return answer
     version, is_new = answer
-    rejected = "rejected" if tx.version >= MODEL_VERSION else "NULL"
+    rejected = "rejected"
     before = db.one(f"SELECT replicas, stopped, {rejected} FROM service WHERE name = ?", (name,))
     begins_update = before is not None and (is_new or before[2] is not None)
     if before is None:
@@ -221,7 +214,7 @@ def start_update(
     else:
         if not is_new and before == (replicas, 0, None):
             return answer
-        if is_new and tx.version >= ROLLBACK_VERSION:
+        if is_new:
             mark_replaced(tx, name)
         db.execute(
             "UPDATE service SET version = ?, replicas = ?, updating = max(updating, stopped),"
@@ -257,8 +250,7 @@ def _keep_equal_replicas(tx: RunTransaction, name: str, version: int) -> None:
             (name, version, live),
         )
     )
-    if tx.version >= RETIRING_VERSION:
-        contents = {each: _for_replicas(tx.graph(name, each).workflow) for each in contents}
+    contents = {each: _for_replicas(tx.graph(name, each).workflow) for each in contents}
     equal = [old for old, content in contents.items() if content == contents[version]]
     for old in equal:
         tx.db.execute(
@@ -284,7 +276,7 @@ def scale_service(tx: RunTransaction, command: ScaleService) -> int | Refusal:
     if row is None:
         return not_found(command.name)
     version, before = row
-    is_workbench = command.name == WORKBENCH and tx.version >= UNUSED_VERSION
+    is_workbench = command.name == WORKBENCH
     if not is_workbench and (scaling := read_scaling(tx, command.name)):
         text = (
             f"{command.name} follows its load, with {scaling.min} to {scaling.max} replicas:"
@@ -395,8 +387,7 @@ def delete_service(tx: RunTransaction, command: DeleteService) -> str | Refusal:
     for table, column in (("service", "name"), ("service_event", "service")):
         tx.db.execute(f"DELETE FROM {table} WHERE {column} = ?", (command.name,))
     forget_replaced(tx, command.name)
-    if tx.version >= ROLLBACK_VERSION:
-        tx.db.execute("DELETE FROM service_withdrawn WHERE service = ?", (command.name,))
+    tx.db.execute("DELETE FROM service_withdrawn WHERE service = ?", (command.name,))
     tx.db.execute("UPDATE workflow SET deleted = 1 WHERE name = ?", (command.name,))
     tx.emit(WorkflowDeleted, at=command.at, workflow=command.name)
     return "deleted"

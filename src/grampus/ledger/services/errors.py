@@ -3,7 +3,6 @@ that the gateways count (`scheduler/core/service_errors.py`)."""
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import ERRORS_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.services.commands import ReportErrors
@@ -30,8 +29,6 @@ def end_errors(tx: RunTransaction, at: int, name: str, why: str = "") -> None:
 
 def forget_errors(tx: RunTransaction, name: str) -> bool:
     """Returns True if callers got errors."""
-    if tx.version < ERRORS_VERSION:
-        return False
     found = tx.db.one(
         "UPDATE service SET errors = NULL WHERE name = ? AND errors IS NOT NULL RETURNING 1",
         (name,),

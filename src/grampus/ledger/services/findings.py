@@ -12,7 +12,6 @@ from grampus.domain.service import (
     WARNING_PREFIX,
     why_unchecked,
 )
-from grampus.ledger.apply_versions import FINDINGS_VERSION, LIVE_WARNING_VERSION
 from grampus.ledger.models.apply import add_score
 from grampus.ledger.models.rejections import Definitions
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -65,15 +64,13 @@ def record_findings(tx: RunTransaction, command: RecordFindings) -> str:
 def note_unchecked(tx: RunTransaction, at: int, name: str, live: int, version: int) -> None:
     """Call it when an update begins without a replay."""
     before, after = (tx.graph(name, each).workflow for each in (live, version))
-    if tx.version >= FINDINGS_VERSION and after.tasks[0].served is not None:
+    if after.tasks[0].served is not None:
         why = why_unchecked(before, after) or "the service was stopped"
         record_change(tx, at, name, CHECKED, reason=f"it wasn't tried, because {why}")
 
 
 def note_live_warnings(tx: RunTransaction, at: int, name: str, version: int) -> None:
     """Call it when a revision goes live."""
-    if tx.version < LIVE_WARNING_VERSION:
-        return
     since = tx.db.value("SELECT step_since FROM service WHERE name = ?", (name,))
     _note_warnings(tx, at, name, list_findings(tx.db, name, version, since))
 
@@ -84,5 +81,5 @@ def _note_warnings(tx: RunTransaction, at: int, name: str, findings: list[str]) 
         for text in findings
         for warning in (FINDINGS_SEPARATOR + text).split(FINDINGS_SEPARATOR + WARNING_PREFIX)[1:]
     ]
-    if warnings and tx.version >= LIVE_WARNING_VERSION:
+    if warnings:
         record_change(tx, at, name, WARNED, reason=FINDINGS_SEPARATOR.join(warnings))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from grampus.domain.run import RunState, TaskState
-from grampus.ledger.apply_versions import MODEL_VERSION, SERVICE_VERSION
+from grampus.ledger.apply_versions import SERVICE_VERSION
 from grampus.ledger.runs.apply import control, parts, runs, task_control, worker_sessions
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -37,7 +37,7 @@ def apply_workflow(
 ) -> tuple[int, bool] | Refusal:
     """Publishes a workflow that is not a service."""
     refusal = _refuse_definition(tx, command) or _refuse_taken_name(tx, command.name)
-    answer = refusal or workflows.apply_workflow_2(tx, command)
+    answer = refusal or workflows.apply_workflow(tx, command)
     if not isinstance(answer, Refusal):
         mark_workflow(tx, command.name, answer[0])
     return answer
@@ -140,11 +140,7 @@ def mark_worker_silent(tx: RunTransaction, command: MarkWorkerSilent) -> str | R
 
 def open_session(tx: RunTransaction, command: OpenWorkerSession) -> int | Refusal:
     """Registers a worker. If it was unreachable, its replicas count again."""
-    is_able = (
-        tx.version >= MODEL_VERSION
-        and isinstance(command, OpenWorkerSession2)
-        and command.endpoints > 0
-    )
+    is_able = isinstance(command, OpenWorkerSession2) and command.endpoints > 0
     before = is_able and tx.db.value(
         "SELECT id FROM session WHERE name = ? AND ended IS NULL AND silent IS NULL",
         (command.name,),
@@ -171,10 +167,7 @@ def drain_worker(tx: RunTransaction, command: DrainWorker) -> bool | Refusal:
             "UPDATE session SET draining_since = ? WHERE id = ?",
             (command.at if command.draining else None, session),
         )
-        if tx.version >= MODEL_VERSION:
-            tx.db.execute(
-                "UPDATE session SET available_since = ? WHERE id = ?", (command.at, session)
-            )
+        tx.db.execute("UPDATE session SET available_since = ? WHERE id = ?", (command.at, session))
         _mark_services(tx, session)
     return answer
 

@@ -11,17 +11,7 @@ from typing import Any
 
 from grampus.ledger.access.scopes import keep_scope
 from grampus.ledger.apply_versions import (
-    ACCESS_VERSION,
     EXPOSURE_VERSION,
-    FINDINGS_VERSION,
-    FLOW_VERSION,
-    MODEL_VERSION,
-    PREFLIGHT_VERSION,
-    REPEATED_STEPS_VERSION,
-    RETIRING_VERSION,
-    ROLLBACK_VERSION,
-    SCALING_VERSION,
-    SERVICE_VERSION,
 )
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.models.commands import (
@@ -113,7 +103,6 @@ _RECONCILED = (
 )  # fmt: skip
 
 SERVICES = Subject(
-    SERVICE_VERSION,
     commands={
         ApplyService: apply.apply_service,
         ScaleService: apply.scale_service,
@@ -142,7 +131,6 @@ SERVICES = Subject(
     wraps=[after(reconcile_changed, *_RECONCILED)],
 )
 MODELS = Subject(
-    MODEL_VERSION,
     commands={
         ControlUpdate: steps.control_update,
         SpreadReplicas: spread.spread_replicas,
@@ -158,7 +146,6 @@ MODELS = Subject(
     ],
 )
 FLOWS = Subject(
-    FLOW_VERSION,
     replaces={
         SubmitPart: guards.submit_part,
         EndCleanup: guards.end_cleanup,
@@ -167,18 +154,15 @@ FLOWS = Subject(
     },
 )
 ROLLBACKS = Subject(
-    ROLLBACK_VERSION,
     commands={RollBackModelAlias: rollback.roll_back_alias},
     replaces={RollBackService: rollback.roll_back_service, ControlUpdate: rollback.control_update},
     wraps=[after(reconcile_changed, RollBackModelAlias)],
 )
 SCALING = Subject(
-    SCALING_VERSION,
     commands={FollowLoad: apply.follow_load},
     wraps=[after(reconcile_changed, FollowLoad)],
 )
 REQUESTS = Subject(
-    RETIRING_VERSION,
     commands={
         RetireReplica: apply.retire_replica,
         ReportErrors: errors.report_errors,
@@ -187,19 +171,16 @@ REQUESTS = Subject(
     wraps=[after(reconcile_changed, RetireReplica, EndProbation)],
 )
 PREFLIGHTS = Subject(
-    PREFLIGHT_VERSION,
     commands={MarkEmbeddings: preflight.mark_embeddings},
     replaces={ControlUpdate: control_update},
     wraps=[after(reconcile_changed, MarkEmbeddings)],
 )
-FINDINGS = Subject(FINDINGS_VERSION, commands={RecordFindings: findings.record_findings})
+FINDINGS = Subject(commands={RecordFindings: findings.record_findings})
 REPEATED_STEPS = Subject(
-    REPEATED_STEPS_VERSION,
     commands={RepeatSteps: repeat_steps},
     wraps=[after(reconcile_changed, RepeatSteps)],
 )
-EXPOSURE = Subject(EXPOSURE_VERSION, wraps=[around(exposure.judge_exposure, ReportHealth)])
+EXPOSURE = Subject(since=EXPOSURE_VERSION, wraps=[around(exposure.judge_exposure, ReportHealth)])
 SCOPES = Subject(
-    ACCESS_VERSION,
     wraps=[around(keep_scope, ApplyWorkflow, ApplyWorkflow2, ApplyService, SubmitTrial)],
 )

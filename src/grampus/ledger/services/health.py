@@ -9,7 +9,6 @@ import msgspec
 
 from grampus.domain.run import RunState
 from grampus.domain.service import INTERPRETER_KEYS, SERVICE_KEYS
-from grampus.ledger.apply_versions import DISCOVERY_VERSION, INTERPRETER_VERSION
 from grampus.ledger.keys.service_addresses import address_field
 from grampus.ledger.runs.apply.endpoints import STEADY_MS, withdraw_key
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -70,13 +69,12 @@ def report_health(tx: RunTransaction, command: ReportHealth) -> str:
     )  # fmt: skip
     if not command.ready:
         withdraw_key(tx, at, session, n)
-    elif tx.version >= INTERPRETER_VERSION and graph.workflow.service is None:
+    elif graph.workflow.service is None:
         if is_changed or (port, relay) != (command.port, command.relay):
             update_interpreter_keys(tx, at, session, changed=n)
     elif state == RunState.RUNNING and (is_changed or port != command.port):
         value = {"worker": worker, "port": command.port, "version": version, "token": token}
-        if tx.version >= DISCOVERY_VERSION:
-            value |= address_field(db, workflow, token)
+        value |= address_field(db, workflow, token)
         _put_key(tx, at, (session, n), _key(graph, run, params), msgspec.json.encode(value))
     is_visible = is_changed or reason != command.reason
     tx.emit(
@@ -96,8 +94,6 @@ def update_interpreter_keys(
 ) -> None:
     """Withdraws the keys of a silent worker's interpreters, or else writes those that are missing,
     and the one of the attempt `changed`."""
-    if tx.version < INTERPRETER_VERSION:
-        return
     worker, silent = tx.db.one("SELECT name, silent FROM session WHERE id = ?", (session,))
     for row in list(tx.db.query(_READY, (session,))):
         n, key, port, relay, token, started, run, workflow, version, params = row

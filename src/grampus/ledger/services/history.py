@@ -5,7 +5,6 @@ from __future__ import annotations
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from grampus.ledger.apply_versions import MODEL_VERSION, PREFLIGHT_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import ServiceChanged
 
@@ -26,8 +25,8 @@ def record_change(
     """Emits a ServiceChanged with the current numbers of the service. Also stores it in the history
     of the service, because events without a run have no index by service."""
     present = "CASE WHEN rejected IS NULL THEN version ELSE live END"
-    column = present if tx.version >= MODEL_VERSION else "version"
-    if change == "probation-passed" and tx.version >= PREFLIGHT_VERSION:
+    column = present
+    if change == "probation-passed":
         column = "live"  # The next rollout may have begun.
     version, replicas = tx.db.one(f"SELECT {column}, replicas FROM service WHERE name = ?", (name,))
     event = tx.emit(

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from grampus.domain.model import ModelReference
 from grampus.domain.workflow import Serve, Workflow
-from grampus.ledger.apply_versions import ROLLBACK_VERSION
 from grampus.ledger.models import alias_past
 from grampus.ledger.models import apply as models
 from grampus.ledger.models.commands import (
@@ -63,7 +62,7 @@ def set_alias(tx: RunTransaction, command: SetModelAlias) -> int | Refusal:
 def _is_proven(tx: RunTransaction, alias: ModelReference, version: int | None) -> bool:
     """Returns True if a rollback may return to the version that an alias names: no service has
     rejected it, and if services run with this alias, one serves it or is trying it in steps."""
-    if tx.version < ROLLBACK_VERSION or version is None or alias.alias is None:
+    if version is None or alias.alias is None:
         return False
     ledger = Definitions.of(tx)
     if find_rejection(ledger, alias.model, alias.alias):

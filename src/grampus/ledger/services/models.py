@@ -13,7 +13,6 @@ from msgspec.structs import replace
 from grampus.domain.model import ModelReference
 from grampus.domain.service import needs_holdout_run
 from grampus.domain.workflow import CONTENT_LIMIT, Serve, Workflow
-from grampus.ledger.apply_versions import PROBATION_VERSION
 from grampus.ledger.models.followed import (
     find_unfollowed,
 )
@@ -55,7 +54,7 @@ def find_users(tx: RunTransaction, model: str, *, newest: bool = False) -> list[
     `newest`, excludes versions that a newer one replaces."""
     found = []
     text = f'"model":"{model}"'.encode()
-    in_use = _IN_USE.format(kept=_KEPT if tx.version >= PROBATION_VERSION else "")
+    in_use = _IN_USE.format(kept=_KEPT)
     for name, version in tx.db.query(_NEWEST if newest else in_use, (text,)):
         workflow = tx.graph(name, version).workflow
         action = workflow.tasks[0].served

@@ -7,7 +7,6 @@ admits or rejects it (`server/preflight/`). Rollbacks have no preflight.
 from __future__ import annotations
 
 from grampus.domain.service import PENDING, WAIVED, confirmation_advice, finish_command, is_replayed
-from grampus.ledger.apply_versions import FINDINGS_VERSION, PREFLIGHT_VERSION
 from grampus.ledger.models.rejections import Definitions, model_text
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
@@ -32,8 +31,6 @@ WHERE s.name = ?
 
 def begin_preflight(tx: RunTransaction, at: int, name: str, *, was_stopped: bool) -> None:
     """Call it when an update has begun. A stopped service waits only for its gate."""
-    if tx.version < PREFLIGHT_VERSION:
-        return
     version, live = tx.db.one("SELECT version, live FROM service WHERE name = ?", (name,))
     if live in (0, version):
         return
@@ -42,7 +39,7 @@ def begin_preflight(tx: RunTransaction, at: int, name: str, *, was_stopped: bool
     if switches_at_once(tx, name, live, version):
         _ask_for_confirmation(tx, at, name)
         return
-    is_scored = tx.version >= FINDINGS_VERSION and is_scored_in_run(tx.db, before, after)
+    is_scored = is_scored_in_run(tx.db, before, after)
     if after.service.gate or (not was_stopped and (is_scored or is_replayed(before, after))):
         set_preflight(tx, name, PENDING)
     if not (is_in_preflight(tx, name) and is_replayed(before, after)):
@@ -58,22 +55,18 @@ def _ask_for_confirmation(tx: RunTransaction, at: int, name: str) -> None:
 
 
 def is_in_preflight(tx: RunTransaction, name: str) -> bool:
-    if tx.version < PREFLIGHT_VERSION:
-        return False
     return bool(tx.db.value("SELECT preflight = ? FROM service WHERE name = ?", (PENDING, name)))
 
 
 def is_under_way(tx: RunTransaction, name: str) -> bool:
     """Returns True if the next version has a replica that answers. Another preflight would
     interrupt this one's, or bring back the live replicas that it has replaced."""
-    return tx.version >= PREFLIGHT_VERSION and bool(tx.db.value(_UNDER_WAY, (name,)))
+    return bool(tx.db.value(_UNDER_WAY, (name,)))
 
 
 def switches_at_once(tx: RunTransaction, name: str, live: int, version: int) -> bool:
     """Returns True if `version` replaces an embedding model. It goes live with its first replica,
     and from then on the old replicas get no requests."""
-    if tx.version < PREFLIGHT_VERSION:
-        return False
     if not tx.db.value("SELECT embeds FROM service WHERE name = ?", (name,)):
         return False
     ledger = Definitions.of(tx)
@@ -89,8 +82,6 @@ def needs_confirmation(tx: RunTransaction, name: str) -> bool:
 
 def is_held_for_its_answers(tx: RunTransaction, name: str) -> bool:
     """Returns True if the newest version was rejected because it differs from the live one."""
-    if tx.version < FINDINGS_VERSION:
-        return False
     reason = tx.db.value("SELECT rejected FROM service WHERE name = ?", (name,))
     return confirmation_advice(name) in (reason or "")
 

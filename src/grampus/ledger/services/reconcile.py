@@ -11,12 +11,6 @@ import hashlib
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState
 from grampus.ids import run_id
-from grampus.ledger.apply_versions import (
-    LINEAGE_VERSION,
-    MODEL_VERSION,
-    RETIRING_VERSION,
-    SCALING_VERSION,
-)
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.endpoints import STEADY_MS, withdraw_key
 from grampus.ledger.runs.apply.rows.run_rows import read_run
@@ -50,11 +44,6 @@ SELECT CASE WHEN rejected IS NULL THEN version ELSE live END, live,
     CASE WHEN stopped THEN 0 ELSE replicas END, updating, failing, step, follows
 FROM service WHERE name = ?
 """
-#: The same columns for ledgers without updates in steps.
-_SERVICE_3 = """
-SELECT version, live, CASE WHEN stopped THEN 0 ELSE replicas END, updating, failing, 0, 0
-FROM service WHERE name = ?
-"""
 _REPLICAS = """
 SELECT p.run, p.version, p.outdated, p.stopping IS NOT NULL, a.n IS NOT NULL, coalesce(e.ready, 0),
     coalesce(s.silent IS NOT NULL, 0), coalesce(s.draining, 0),
@@ -78,17 +67,15 @@ def reconcile(tx: RunTransaction, at: int) -> list[str]:
         rounds[name] = rounds.get(name, 0) + 1
         if rounds[name] <= MAX_ROUNDS and _reconcile(tx, at, name):
             followers.append(name)
-    if tx.version >= LINEAGE_VERSION:
-        for name in rounds:
-            record_served(tx, at, name)
+    for name in rounds:
+        record_served(tx, at, name)
     return followers
 
 
 def _reconcile(tx: RunTransaction, at: int, name: str) -> bool:
     """Reconciles one service. Returns True if another update has to follow the one that has
     ended."""
-    has_steps = tx.version >= MODEL_VERSION
-    row = tx.db.one(_SERVICE if has_steps else _SERVICE_3, (name,))
+    row = tx.db.one(_SERVICE, (name,))
     for run, why in list_finished(tx, name):
         end_replica(tx, at, name, run, why)
     replicas = _read_replicas(tx, at, name)
@@ -99,8 +86,7 @@ def _reconcile(tx: RunTransaction, at: int, name: str) -> bool:
     service = tx.graph(name, version).workflow.service
     assert service is not None
     scaling = scaling_of(tx, name, service)
-    if tx.version >= SCALING_VERSION:
-        wanted = keep_bounds(tx, at, name, scaling)
+    wanted = keep_bounds(tx, at, name, scaling)
     target = Target(
         wanted, version, live, service.surge, service.exclusive, bool(failing),
         count_next(service, step, wanted),
@@ -108,8 +94,7 @@ def _reconcile(tx: RunTransaction, at: int, name: str) -> bool:
     if is_in_preflight(tx, name):
         target = for_preflight(target, replicas)
     replicas = recall(tx, at, name, target, replicas)
-    if tx.version >= SCALING_VERSION:
-        replicas = set_aside(tx, at, name, wanted, replicas, scaling is not None)
+    replicas = set_aside(tx, at, name, wanted, replicas, scaling is not None)
     if not wanted and scaling is None:
         forget_errors(tx, name)
     if step and (crashing := find_crashing(target, replicas, tx.long_starts)):
@@ -149,7 +134,7 @@ def _read_replicas(tx: RunTransaction, at: int, name: str) -> list[Replica]:
     """Returns the replicas, and deletes the rows of those whose run is finished. Crashes before a
     steady phase of a replica do not count."""
     found = []
-    steady_since = at - STEADY_MS if tx.version >= MODEL_VERSION else -1
+    steady_since = at - STEADY_MS
     for run, version, *flags, crashes, state in tx.db.query(_REPLICAS, (steady_since, name)):
         if state in FINAL_RUN:
             tx.db.execute("DELETE FROM replica WHERE service = ? AND run = ?", (name, run))
@@ -172,10 +157,9 @@ def _start_replica(tx: RunTransaction, at: int, name: str, version: int) -> None
         "INSERT INTO replica (service, run, version, outdated, stopping) VALUES (?, ?, ?, 0, NULL)",
         (name, run, version),
     )
-    if tx.version >= MODEL_VERSION:
-        tx.db.execute(
-            "INSERT INTO service_run (run, service, version) VALUES (?, ?, ?)", (run, name, version)
-        )
+    tx.db.execute(
+        "INSERT INTO service_run (run, service, version) VALUES (?, ?, ?)", (run, name, version)
+    )
     submit = SubmitRun(at, run, name, version, b"{}", f"service {name}", 0, at)
     create_run(tx, submit, tx.graph(name, version), "")
 
@@ -218,12 +202,11 @@ def end_endpoint_run(tx: RunTransaction, command: CancelRun) -> RunState | Refus
         (command.at, row.workflow, row.id),
     ):
         tx.changed_services[row.workflow] = None
-        if tx.version >= RETIRING_VERSION:
-            tx.db.execute(
-                "UPDATE replica SET ends_for = NULL WHERE service = ? AND run = ?"
-                " AND ends_for IS NOT NULL",
-                (row.workflow, row.id),
-            )
+        tx.db.execute(
+            "UPDATE replica SET ends_for = NULL WHERE service = ? AND run = ?"
+            " AND ends_for IS NOT NULL",
+            (row.workflow, row.id),
+        )
     return row.state
 
 

@@ -7,7 +7,6 @@ it first. Surplus replicas of a service that follows its load end in the same wa
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import RETIRING_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import ServiceChanged
 from grampus.ledger.services.plan import Replica, Target
@@ -25,7 +24,7 @@ EXISTS (
 def begin_retiring(tx: RunTransaction, at: int, name: str, run: str, why: str) -> bool:
     """Returns False if the replica should end at once. The notebook server does, because its
     browsers always have open requests."""
-    if tx.version < RETIRING_VERSION or "." in name:
+    if "." in name:
         return False
     version = tx.db.value(
         "UPDATE replica AS p SET stopping = ?1, leaving = coalesce(leaving, ?1), ends_for = ?2"
@@ -41,8 +40,6 @@ def begin_retiring(tx: RunTransaction, at: int, name: str, run: str, why: str) -
 def list_finished(tx: RunTransaction, name: str) -> list[tuple[str, str]]:
     """Returns the retiring replicas whose process has ended or is unreachable, with the reasons
     for their end."""
-    if tx.version < RETIRING_VERSION:
-        return []
     return list(
         tx.db.query(
             "SELECT run, ends_for FROM replica p WHERE service = ? AND ends_for IS NOT NULL"
@@ -57,7 +54,7 @@ def recall(
 ) -> list[Replica]:
     """Returns the replicas, after those that are needed again have stopped retiring. So a rollback
     doesn't wait for the requests of the very replica that it returns to."""
-    if tx.version < RETIRING_VERSION or target.next:
+    if target.next:
         return replicas
     rows = tx.db.query("SELECT run FROM replica WHERE service = ? AND ends_for NOT NULL", (name,))
     retiring = {run for (run,) in rows}

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 from grampus.domain.model import ModelReference
-from grampus.ledger.apply_versions import FINDINGS_VERSION
 from grampus.ledger.models import alias_past
 from grampus.ledger.models import apply as models
 from grampus.ledger.models.commands import RollBackModelAlias, SetModelAlias
@@ -176,7 +175,7 @@ def _return_follower(
     if follower.newest.version == wanted:
         tx.db.execute("UPDATE service SET follows = 0 WHERE name = ?", (name,))
         is_held = step or is_in_preflight(tx, name) or needs_confirmation(tx, name)
-        if tx.version >= FINDINGS_VERSION and not is_held:
+        if not is_held:
             is_held = tx.db.value("SELECT rejected FROM service WHERE name = ?", (name,))
         if is_held and follower.serving not in (None, wanted):
             # The alias was moved back before, which began an update in steps.

@@ -9,7 +9,6 @@ from __future__ import annotations
 from grampus.domain.service import WORKBENCH
 from grampus.domain.workbench import NOTEBOOK_SERVER_SCALING
 from grampus.domain.workflow import Scaling, Service
-from grampus.ledger.apply_versions import RETIRING_VERSION, SCALING_VERSION, UNUSED_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.services.history import record_change
 from grampus.ledger.services.plan import Replica
@@ -18,8 +17,6 @@ SCALED_DOWN = "the service was scaled down"
 
 
 def read_scaling(tx: RunTransaction, name: str) -> Scaling | None:
-    if tx.version < SCALING_VERSION:
-        return None
     version = tx.db.value(
         "SELECT CASE WHEN rejected IS NULL THEN version ELSE live END FROM service WHERE name = ?",
         (name,),
@@ -30,7 +27,7 @@ def read_scaling(tx: RunTransaction, name: str) -> Scaling | None:
 
 def scaling_of(tx: RunTransaction, name: str, service: Service) -> Scaling | None:
     """The notebook server follows its load, unless an admin has asked for none or for several."""
-    if name != WORKBENCH or tx.version < UNUSED_VERSION:
+    if name != WORKBENCH:
         return service.scaling
     is_single = tx.db.value(
         "SELECT replicas = 1 OR scaled_for IS NOT NULL FROM service WHERE name = ?", (name,)
@@ -70,7 +67,7 @@ def set_aside(
     tx: RunTransaction, at: int, name: str, wanted: int, replicas: list[Replica], has_scaling: bool
 ) -> list[Replica]:
     """Updates which replicas are leaving, and returns the others."""
-    surplus = "leaving IS NOT NULL" + " AND ends_for IS NULL" * (tx.version >= RETIRING_VERSION)
+    surplus = "leaving IS NOT NULL AND ends_for IS NULL"
     rows = tx.db.query(f"SELECT run FROM replica WHERE service = ? AND {surplus}", (name,))
     before = {run for (run,) in rows}
     leaving: set[str] = set()

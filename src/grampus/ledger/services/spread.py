@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-from grampus.ledger.apply_versions import MODEL_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -76,8 +75,6 @@ def find_moves(db: Database, graph: Callable[[str, int], Graph | None], at: int)
 
 def may_spread(queries: RunQueries, at: int) -> bool:
     """Returns True if `SpreadReplicas` would move a replica."""
-    if not queries.has_version(MODEL_VERSION):
-        return False
     return bool(find_moves(queries.database, queries.graph, at))
 
 

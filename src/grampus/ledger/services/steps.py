@@ -10,12 +10,6 @@ from __future__ import annotations
 
 from grampus.domain.service import NO_PREDECESSOR, WARNED
 from grampus.domain.workflow import Service
-from grampus.ledger.apply_versions import (
-    MODEL_VERSION,
-    PREFLIGHT_VERSION,
-    REPEATED_STEPS_VERSION,
-    ROLLBACK_VERSION,
-)
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.services.commands import ControlUpdate, RepeatSteps
@@ -27,9 +21,6 @@ from grampus.ledger.services.withdrawn.marks import mark_rejected
 def begin_steps(tx: RunTransaction, at: int, name: str, *, in_steps: bool) -> None:
     """Begins the update to the newest version. If the definition has steps, begins with the first
     one. Steps require a live version that differs from the newest."""
-    if tx.version < MODEL_VERSION:
-        tx.db.execute("UPDATE service SET updating = 1, failing = 0 WHERE name = ?", (name,))
-        return
     version, live = tx.db.one("SELECT version, live FROM service WHERE name = ?", (name,))
     service = tx.graph(name, version).workflow.service
     assert service is not None
@@ -70,8 +61,7 @@ def repeat_steps(tx: RunTransaction, command: RepeatSteps) -> str | Refusal:
 
 
 def set_preflight(tx: RunTransaction, name: str, state: str) -> None:
-    if tx.version >= PREFLIGHT_VERSION:
-        tx.db.execute("UPDATE service SET preflight = ? WHERE name = ?", (state, name))
+    tx.db.execute("UPDATE service SET preflight = ? WHERE name = ?", (state, name))
 
 
 def share_of(service: Service, step: int) -> int | None:
@@ -115,7 +105,7 @@ def control_update(tx: RunTransaction, command: ControlUpdate) -> int | Refusal:
     assert service is not None
     last = 0 if service.update is None else len(service.update.steps)
     if not step or step == last:
-        word = "revision" if tx.version >= ROLLBACK_VERSION else "version"
+        word = "revision"
         text = f"{word} {version} of {name} gets all requests already: its replicas are replaced"
         return Refusal("conflict", f"{text}. To return: grampus service rollback {name}")
     if command.action == "continue" and paused:
@@ -137,7 +127,7 @@ def control_update(tx: RunTransaction, command: ControlUpdate) -> int | Refusal:
             share = share_of(service, step)
             assert share is not None
             record_change(tx, at, name, "step", command.by, share=share, reason=command.reason)
-            if tx.version >= REPEATED_STEPS_VERSION and command.reason == NO_PREDECESSOR:
+            if command.reason == NO_PREDECESSOR:
                 record_change(tx, at, name, WARNED, reason=command.reason)
             tx.changed_services[name] = None
         case _:
@@ -149,8 +139,7 @@ def reject(tx: RunTransaction, at: int, name: str, reason: str, by: str = "") ->
     """Returns to the live version. The rejected version gets no more requests and ends. It is not
     tried again until a user applies it again."""
     record_change(tx, at, name, "rejected", by, reason=reason)
-    if tx.version >= ROLLBACK_VERSION:
-        mark_rejected(tx, name)
+    mark_rejected(tx, name)
     tx.db.execute(
         "UPDATE service SET rejected = ?, updating = 1, failing = 0, paused = 0, step = 0"
         " WHERE name = ?",

@@ -13,16 +13,6 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from grampus.domain.run import RunState, TaskState
-from grampus.ledger.apply_versions import (
-    COVERAGE_VERSION,
-    DATASET_FLOW_VERSION,
-    DATASET_VERSION,
-    DATE_VERSION,
-    DELETION_VERSION,
-    LINK_VERSION,
-    RELOAD_VERSION,
-    RERUN_VERSION,
-)
 from grampus.ledger.runs.apply.datasets.trials import may_count_for_tick
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import is_unpublished
@@ -67,7 +57,6 @@ SELECT dependents FROM backfill WHERE id = ? AND NOT EXISTS (
 _CHANGE_LINKS = (RunSubmitted, RunStarted, RunRetried, RunDeleted, WorkflowApplied)
 _CHANGE_COVERAGE = frozenset({RunStarted, RunDeleted, TickDone, WorkflowApplied})
 _OBSERVED = frozenset({*_CHANGE_LINKS, RunFinished, TaskFinished, WorkflowDeleted, TickDone})
-_TICK = "SELECT workflow, tick, schedule, backfill FROM run_tick WHERE run = ?"
 _PRESENT_TICK = f"""
 SELECT iif(t.run IS NULL, '', {PRESENT_NAME}), t.tick, schedule, backfill,
     EXISTS (SELECT 1 FROM period_name p WHERE p.workflow = {PRESENT_NAME}),
@@ -91,14 +80,14 @@ Follow = Callable[[RunTransaction, RunSubmitted | RunFinished | RunRetried, RunT
 
 def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> None:
     #: The run of the previous event, and its tick.
-    run, of_run, has_links = "", None, tx.version >= LINK_VERSION
+    run, of_run = "", None
     has_written = False
     for event in events:
         if type(event) not in _OBSERVED:
             continue
-        if has_links and type(event) in _CHANGE_LINKS:
+        if type(event) in _CHANGE_LINKS:
             _update_links(tx, event)
-        if type(event) in _CHANGE_COVERAGE and tx.version >= COVERAGE_VERSION:
+        if type(event) in _CHANGE_COVERAGE:
             _update_coverage(tx, event)
         if isinstance(event, (RunFinished, TaskFinished, RunRetried)):
             if event.run != run:
@@ -122,7 +111,7 @@ def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> No
 
 
 def _counts(tx: RunTransaction, event: RunSubmitted) -> bool:
-    if tx.version < DATASET_VERSION or event.backfill:
+    if event.backfill:
         return True
     return may_count_for_tick(tx, event.run, event.workflow)
 
@@ -153,12 +142,11 @@ def _update_coverage(tx: RunTransaction, event: object) -> None:
 
 def _read_tick(tx: RunTransaction, run: str) -> tuple[RunTick | None, bool]:
     """The same statement says whether the run has written a dataset."""
-    if (row := tx.db.one(_PRESENT_TICK if tx.version >= DATE_VERSION else _TICK, (run,))) is None:
+    if (row := tx.db.one(_PRESENT_TICK, (run,))) is None:
         return None, False
     workflow, tick, schedule, backfill = row[:4]
-    if tx.version >= DATE_VERSION:
-        tx.has_periods[run] = row[4]
-    has_written = tx.version >= RELOAD_VERSION and row[5]
+    tx.has_periods[run] = row[4]
+    has_written = row[5]
     if tick is None:
         return None, has_written
     return RunTick(workflow, tick, with_workflow(schedule, workflow), backfill), has_written
@@ -170,8 +158,7 @@ def _keep_tick(tx: RunTransaction, event: RunSubmitted, tick: int) -> RunTick:
         "INSERT INTO run_tick (run, workflow, tick, schedule, backfill) VALUES (?, ?, ?, ?, ?)",
         (event.run, *of_run),
     )
-    if tx.version >= COVERAGE_VERSION:
-        coverage.on_tick_run(tx, event, tick)
+    coverage.on_tick_run(tx, event, tick)
     return of_run
 
 
@@ -188,17 +175,13 @@ def _on_change(
         if event.state == TaskState.SUCCEEDED and _is_known(tx, name):
             if _graph_of(tx, event.run).workflow.atomic:
                 return
-            if tx.version >= LINK_VERSION:
-                tick_links.keep_links(tx, event.run, schedule, of_run.tick, name)
+            tick_links.keep_links(tx, event.run, schedule, of_run.tick, name)
             _record(tx, event, name, of_run)
         return
-    if tx.version >= COVERAGE_VERSION:
-        warn_of_overlap(tx, event)
+    warn_of_overlap(tx, event)
     if isinstance(event, RunFinished) and event.state == RunState.SUCCEEDED:
-        if tx.version >= LINK_VERSION:
-            tick_links.keep_links_of_run(tx, event.run, schedule, of_run.tick)
-        if tx.version >= COVERAGE_VERSION:
-            coverage.on_success(tx, event.run, schedule, of_run.tick)
+        tick_links.keep_links_of_run(tx, event.run, schedule, of_run.tick)
+        coverage.on_success(tx, event.run, schedule, of_run.tick)
         _record_published_tasks(tx, event, of_run)
         if of_run.schedule:
             name = name_in_data(of_run.schedule)
@@ -251,18 +234,15 @@ def _record(
     tx: RunTransaction, event: RunFinished | TaskFinished, name: str, of_run: RunTick
 ) -> None:
     db, follows = tx.db, not of_run.backfill
-    if tx.version >= RERUN_VERSION:
-        if db.one("SELECT 1 FROM data WHERE name = ? AND tick = ?", (name, of_run.tick)) is None:
-            # The followers of a tick that had failed have never started.
-            follows = follows or bool(db.value(_STARTS_FOLLOWERS, (of_run.backfill, event.run)))
-        elif db.one("SELECT 1 FROM rerun WHERE run = ?", (event.run,)) is not None:
-            # Wakes the waits that this repair has held back.
-            tx.emit(
-                DataWritten, at=event.at, keep=False, name=name, tick=of_run.tick, follows=False
-            )
+    if db.one("SELECT 1 FROM data WHERE name = ? AND tick = ?", (name, of_run.tick)) is None:
+        # The followers of a tick that had failed have never started.
+        follows = follows or bool(db.value(_STARTS_FOLLOWERS, (of_run.backfill, event.run)))
+    elif db.one("SELECT 1 FROM rerun WHERE run = ?", (event.run,)) is not None:
+        # Wakes the waits that this repair has held back.
+        tx.emit(DataWritten, at=event.at, keep=False, name=name, tick=of_run.tick, follows=False)
     _write(tx, event.at, name, of_run.tick, event.run, follows=follows)
     is_reused = isinstance(event, TaskFinished) and event.reason.startswith(AS_IN_RUN)
-    if tx.version >= LINK_VERSION and not is_reused:
+    if not is_reused:
         tick_links.stamp(tx, name, of_run.tick, event.revision)
 
 
@@ -279,9 +259,8 @@ def ask_for_task(tx: RunTransaction, at: int, workflow: str, task: str) -> None:
     if _is_known(tx, name):
         return
     db.execute("INSERT INTO data_name (name, ticks) VALUES (?, 0)", (name,))
-    if tx.version >= DATE_VERSION:
-        accepted = db.query("SELECT tick FROM data WHERE name = ? AND run = ''", (workflow,))
-        write_accepted(tx, at, name, (tick for (tick,) in accepted), replaces=False)
+    accepted = db.query("SELECT tick FROM data WHERE name = ? AND run = ''", (workflow,))
+    write_accepted(tx, at, name, (tick for (tick,) in accepted), replaces=False)
     runs = list(
         db.query(
             "SELECT t.run, t.tick, r.version, t.schedule FROM run_tick t JOIN run r ON r.id = t.run"
@@ -297,7 +276,7 @@ def ask_for_task(tx: RunTransaction, at: int, workflow: str, task: str) -> None:
         )
         if ended is not None and not is_unpublished(db, run):
             _write(tx, ended[0] or at, name, tick, run, follows=False)
-            if tx.version >= LINK_VERSION and _is_newest(tx, run, workflow, tick):
+            if _is_newest(tx, run, workflow, tick):
                 tick_links.keep_links(tx, run, schedule or workflow, tick, name)
 
 
@@ -340,10 +319,8 @@ def _forget_oldest(tx: RunTransaction, name: str) -> None:
     db = tx.db
     oldest = name, db.value("SELECT min(tick) FROM data WHERE name = ?", (name,))
     db.execute("DELETE FROM data WHERE name = ? AND tick = ?", oldest)
-    if tx.version >= LINK_VERSION:
-        db.execute("DELETE FROM tick_link WHERE name = ? AND tick = ?", oldest)
-    if tx.version >= DATASET_FLOW_VERSION:
-        db.execute("DELETE FROM tick_version WHERE used = ? AND date = ?", oldest)
+    db.execute("DELETE FROM tick_link WHERE name = ? AND tick = ?", oldest)
+    db.execute("DELETE FROM tick_version WHERE used = ? AND date = ?", oldest)
     db.execute("UPDATE data_name SET ticks = ticks - 1 WHERE name = ?", (name,))
 
 
@@ -374,7 +351,5 @@ def recount(tx: RunTransaction, name: str) -> None:
 def last_deletion(db: Database, workflow: str) -> tuple[int, int]:
     """Returns the newest version of a workflow when it was last deleted, and that time in wall ms;
     zeros if no deletion is recorded."""
-    if db.value("SELECT value FROM meta WHERE key = 'apply_version'") < DELETION_VERSION:
-        return 0, 0
     row = db.one("SELECT version, at FROM workflow_deletion WHERE workflow = ?", (workflow,))
     return (0, 0) if row is None else (row[0], row[1])

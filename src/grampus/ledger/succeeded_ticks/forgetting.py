@@ -3,12 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import name_range
-from grampus.ledger.apply_versions import (
-    COVERAGE_VERSION,
-    DATE_VERSION,
-    DELETION_VERSION,
-    LINK_VERSION,
-)
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.succeeded_ticks.tick_links import OF_WORKFLOW
 from grampus.ledger.tick_windows.succession import forget_windows
@@ -17,7 +11,7 @@ from grampus.ledger.tick_windows.succession import forget_windows
 def is_hidden(tx: RunTransaction, name: str) -> bool:
     """Returns True if pruning keeps its dates."""
     sql = "SELECT 1 FROM pruned_workflow WHERE workflow = ?"
-    return tx.version >= DATE_VERSION and tx.db.one(sql, (name,)) is not None
+    return tx.db.one(sql, (name,)) is not None
 
 
 def forget_dates(tx: RunTransaction, name: str, version: int, at: int) -> None:
@@ -33,15 +27,11 @@ def forget_dates(tx: RunTransaction, name: str, version: int, at: int) -> None:
         "DELETE FROM data_name WHERE name = ? OR (name > ? AND name < ?)", (name, *schedules)
     )
     db.execute("UPDATE data_name SET ticks = 0 WHERE name > ? AND name < ?", tasks)
-    if tx.version >= DELETION_VERSION:
-        db.execute("INSERT OR REPLACE INTO workflow_deletion VALUES (?, ?, ?)", (name, version, at))
-    if tx.version >= LINK_VERSION:
-        db.execute(f"DELETE FROM tick_link WHERE {OF_WORKFLOW}", names)
-    if tx.version >= DATE_VERSION:
-        db.execute("DELETE FROM tick_version WHERE used = ? OR used > ? AND used < ?", names)
-        db.execute(f"DELETE FROM period_run WHERE {OF_WORKFLOW}", names)
-        db.execute("DELETE FROM former_name WHERE heir = ?", (name,))
-        for table in ("accepted_time", "newest_date", "failing", "date_note"):
-            db.execute(f"DELETE FROM {table} WHERE workflow = ?", (name,))
-    if tx.version >= COVERAGE_VERSION:
-        forget_windows(db, name)
+    db.execute("INSERT OR REPLACE INTO workflow_deletion VALUES (?, ?, ?)", (name, version, at))
+    db.execute(f"DELETE FROM tick_link WHERE {OF_WORKFLOW}", names)
+    db.execute("DELETE FROM tick_version WHERE used = ? OR used > ? AND used < ?", names)
+    db.execute(f"DELETE FROM period_run WHERE {OF_WORKFLOW}", names)
+    db.execute("DELETE FROM former_name WHERE heir = ?", (name,))
+    for table in ("accepted_time", "newest_date", "failing", "date_note"):
+        db.execute(f"DELETE FROM {table} WHERE workflow = ?", (name,))
+    forget_windows(db, name)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from grampus.ledger.runs.former_names import lives_of, with_workflow
-from grampus.ledger.runs.replacements import IS_REPAIR, has_repairs
+from grampus.ledger.runs.replacements import IS_REPAIR
 from grampus.storage.sqlite import Database
 
 _OPEN = f"""
@@ -35,8 +35,6 @@ class OpenRepair(NamedTuple):
 def open_repairs(db: Database, workflow: str, first: int, last: int) -> list[OpenRepair]:
     """Returns the newest repair of each tick and schedule, unless it or a later run has succeeded.
     The runs before it no longer count, because it may have overwritten half of their data."""
-    if not has_repairs(db):
-        return []
     repairs = [
         OpenRepair(run, tick, with_workflow(schedule, workflow), *rest)
         for name, after, version in lives_of(db, workflow)

@@ -11,7 +11,6 @@ import msgspec
 from grampus.domain.datasets.runs_by_hand import OTHER_DATA
 from grampus.domain.flow.reused_results import changed_params
 from grampus.domain.run import RunState, TaskState
-from grampus.ledger.apply_versions import RELOAD_VERSION
 from grampus.ledger.runs.apply.datasets.date_versions import reload_date
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import is_unpublished
@@ -77,10 +76,9 @@ def record_early_reloads(tx: RunTransaction, event: RunFinished, workflow: str, 
 def outdate_users_of_reloads(tx: RunTransaction, dataset: str, versions: list[int]) -> None:
     """Call it for versions that were undone or brought back. If one was a reload, its date still
     stands, but has other data now."""
-    if tx.version >= RELOAD_VERSION:
-        for version in versions:
-            for name, date in tx.db.query(_RELOADED_BY, (dataset, version)):
-                stamp(tx, name, date, tx.batch.revision)
+    for version in versions:
+        for name, date in tx.db.query(_RELOADED_BY, (dataset, version)):
+            stamp(tx, name, date, tx.batch.revision)
 
 
 def _reload(tx: RunTransaction, run: str, date: int, names: list[str], revision: int) -> None:

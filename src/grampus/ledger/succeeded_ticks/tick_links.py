@@ -6,7 +6,6 @@ from grampus.domain.schedules.needs import find_dependencies
 from grampus.domain.schedules.outdated import PARTITIONS
 from grampus.domain.schedules.periods import QUARTER
 from grampus.domain.schedules.schedule_names import is_named, name_range, workflow_of
-from grampus.ledger.apply_versions import DATE_VERSION, PARTITION_VERSION
 from grampus.ledger.runs.apply.datasets.date_versions import hand_on
 from grampus.ledger.runs.apply.datasets.partition_links import IS_STILL_UNDONE, keep_partition_links
 from grampus.ledger.runs.apply.datasets.undoing import mark_if_undone
@@ -59,10 +58,7 @@ def keep_links(tx: RunTransaction, run: str, schedule: str, tick: int, name: str
     # A run without a named schedule counts for all of them.
     delete = "DELETE FROM tick_link AS l WHERE name = ?1 AND tick = ?2 AND (schedule = ?3 OR ?4)"
     success = name, tick, schedule, not is_named(schedule)
-    if tx.version >= PARTITION_VERSION:
-        db.execute(f"{delete} AND NOT ({IS_STILL_UNDONE})", (*success, run))
-    else:
-        db.execute(delete, success)
+    db.execute(f"{delete} AND NOT ({IS_STILL_UNDONE})", (*success, run))
     mark_if_undone(tx, name, tick)
     links = db.query(
         "SELECT via, used, first, last, seen FROM run_link WHERE run = ? ORDER BY via, used, first",
@@ -88,7 +84,7 @@ def keep_links(tx: RunTransaction, run: str, schedule: str, tick: int, name: str
             "SELECT max(stamp) FROM data WHERE name = ? AND tick BETWEEN ? AND ? AND stamp > ?",
             (used, first, last, seen),
         )
-        if not newer and last > first and tx.version >= DATE_VERSION:
+        if not newer and last > first:
             newer = db.value(_NEWER_IN_PERIOD, (used, first, last, seen))
         row = name, tick, schedule, via, used, first, last, newer or (EARLIER if seen == 0 else 0)
         db.execute("INSERT INTO tick_link VALUES (?, ?, ?, ?, ?, ?, ?, ?)", row)

@@ -12,7 +12,6 @@ from grampus.domain.schedules.schedule_names import find_schedule
 from grampus.domain.schedules.window import Window, own_window, tick_sources
 from grampus.domain.schedules.window_starts import has_same_ticks, has_tick, is_next
 from grampus.domain.workflow import Schedule, Workflow
-from grampus.ledger.apply_versions import COVERAGE_VERSION
 from grampus.ledger.runs.former_names import with_workflow
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
@@ -32,15 +31,14 @@ class _Row(NamedTuple):
     was_due: bool
 
 
-def keeps_windows(queries: RunQueries, workflow: Workflow) -> bool:
+def keeps_windows(workflow: Workflow) -> bool:
     """DAGs have Airflow's data intervals instead."""
-    is_dag = any(task.airflow for task in workflow.tasks)
-    return not is_dag and queries.has_version(COVERAGE_VERSION)
+    return not any(task.airflow for task in workflow.tasks)
 
 
 def read_tick_window(queries: RunQueries, workflow: Workflow, window: Window) -> Window:
     """Corrects a `window` that was computed from the definition alone, for a user's tick."""
-    if not keeps_windows(queries, workflow):
+    if not keeps_windows(workflow):
         return window
     if not window.schedule:  # Perhaps one of several schedules had this tick before it changed.
         names = (f"{workflow.name}/{name}" for name in sorted(workflow.schedules))

@@ -11,7 +11,6 @@ from typing import NamedTuple
 
 from grampus.domain.schedules.schedule_names import find_schedule, workflow_of
 from grampus.domain.workflow import Schedule, ScheduleOverlap
-from grampus.ledger.apply_versions import KEPT_EVENT_VERSION, RERUN_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.rows.event_rows import (
     Stage,
@@ -37,10 +36,6 @@ _MAX_SHIFT_MS = 100
 _NEXT = """
 SELECT event, topic, received, grp, stage FROM event_start INDEXED BY event_start_ready
 WHERE schedule = ? AND outcome = 'waiting' AND stage != 'held' AND (stage = '' OR event = ?)
-ORDER BY event LIMIT 1
-"""
-_NEXT_WITHOUT_STAGES = """
-SELECT event, topic, received FROM event_start WHERE schedule = ? AND outcome = 'waiting'
 ORDER BY event LIMIT 1
 """
 
@@ -71,10 +66,10 @@ def fire_event(tx: RunTransaction, command: FireEvent) -> str | Refusal:
     assert definition is not None
     if isinstance(outcome := _decide(tx, command, waiting, definition), Refusal):
         return outcome
-    if outcome.run and tx.version >= RERUN_VERSION:
+    if outcome.run:
         sender = db.value("SELECT sender FROM topic_event WHERE revision = ?", (event,))
         record_start(tx, outcome.run, sender)
-    if outcome.kind in ("waiting", "paused", "failed") and tx.version >= KEPT_EVENT_VERSION:
+    if outcome.kind in ("waiting", "paused", "failed"):
         set_aside(tx, at, schedule, event, outcome)
     else:
         if waiting.stage:
@@ -98,10 +93,7 @@ def _find_waiting(tx: RunTransaction, command: FireEvent) -> _Waiting | Refusal:
         return Refusal("stale-epoch", f"epoch {command.epoch} is over")
     if db.value("SELECT version FROM schedule WHERE workflow = ?", (schedule,)) != command.version:
         return Refusal("conflict", f"{schedule} has another version")
-    if tx.version >= KEPT_EVENT_VERSION:
-        row = db.one(_NEXT, (schedule, command.event))
-    else:
-        row = db.one(_NEXT_WITHOUT_STAGES, (schedule,))
+    row = db.one(_NEXT, (schedule, command.event))
     if row is None or row[0] != command.event:
         return Refusal("conflict", f"the next event of {schedule} is another")
     return _Waiting(*row[1:])
@@ -113,7 +105,7 @@ def _decide(
     schedule, event = command.schedule, command.event
     sql = "SELECT paused, paused_by FROM schedule WHERE workflow = ?"
     is_paused, paused_by = tx.db.one(sql, (schedule,))
-    is_filtered = command.outcome == "skipped" and tx.version >= KEPT_EVENT_VERSION
+    is_filtered = command.outcome == "skipped"
     if is_paused and not is_filtered:
         return Outcome("paused", f"schedule paused by {paused_by}")
     if command.params is None:

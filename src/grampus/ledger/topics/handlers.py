@@ -4,12 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from grampus.ledger.apply_versions import (
-    DELIVERY_VERSION,
-    KEPT_EVENT_VERSION,
-    LOG_VERSION,
-    TOPIC_VERSION,
-)
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.runs import MAX_DELETED_TICKS
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -32,17 +26,15 @@ from grampus.ledger.topics.commands import (
 def update_followed(tx: RunTransaction, command: Any, answer: object) -> None:
     """Updates which topics the schedules of the changed workflow follow."""
     if not isinstance(answer, Refusal):
-        keeps = tx.version >= KEPT_EVENT_VERSION
-        set_aside = kept_events.keep_waiting if keeps else publishing.leave_out_waiting
+        set_aside = kept_events.keep_waiting
         publishing.follow_topics(tx, command.at, command.name, set_aside)
 
 
 def forget_outcomes(tx: RunTransaction, command: Retain, answer: object) -> None:
     """Deletes old outcomes of events. They are kept as long as those of ticks."""
     finished = "outcome != 'waiting'"
-    if tx.version >= KEPT_EVENT_VERSION:
-        kept_events.expire_events(tx, command.at, command.before)
-        finished += " AND stage = ''"
+    kept_events.expire_events(tx, command.at, command.before)
+    finished += " AND stage = ''"
     tx.db.execute(
         "DELETE FROM event_start WHERE (schedule, event) IN (SELECT schedule, event"
         f" FROM event_start WHERE at < ? AND {finished} ORDER BY at, schedule, event"
@@ -52,7 +44,6 @@ def forget_outcomes(tx: RunTransaction, command: Retain, answer: object) -> None
 
 
 TOPICS = Subject(
-    TOPIC_VERSION,
     commands={
         PutHook: hooks.put_hook,
         DeleteHook: hooks.delete_hook,
@@ -64,14 +55,12 @@ TOPICS = Subject(
         after(forget_outcomes, Retain),
     ],
 )
-LOG = Subject(LOG_VERSION, wraps=[after(log.keep_event, PublishEvent)])
+LOG = Subject(wraps=[after(log.keep_event, PublishEvent)])
 DELIVERIES = Subject(
-    DELIVERY_VERSION,
     commands={PutHook2: hooks.put_hook, RecordRefusals: deliveries.record_refusals},
     contains={DeliverEvent: deliveries.deliver},
 )
 KEPT_EVENTS = Subject(
-    KEPT_EVENT_VERSION,
     commands={SettleEvents: kept_events.settle_events},
     contains={FireInGroup: firing.fire_in_group},
 )

@@ -13,13 +13,6 @@ from msgspec.structs import replace
 
 from grampus.domain.schedules.event_schedule import HOOK_TOPICS
 from grampus.domain.schedules.schedule_names import name_range, schedules_of, workflow_of
-from grampus.ledger.apply_versions import (
-    DATASET_VERSION,
-    DELIVERY_VERSION,
-    KEPT_EVENT_VERSION,
-    KEY_AGE_VERSION,
-    RERUN_VERSION,
-)
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.datasets.trial_effects import event_id, record_cause
 from grampus.ledger.runs.apply.datasets.trials import find_written, trial_of_actor
@@ -50,7 +43,7 @@ def publish_event(tx: RunTransaction, command: PublishEvent) -> tuple[int, bool]
         known = db.one(
             "SELECT event, at FROM topic_key WHERE topic = ? AND key = ?", (topic, command.key)
         )
-        if known is not None and not _is_expired(tx, known[1], command.at):
+        if known is not None and not _is_expired(known[1], command.at):
             return known[0], False
     if schedules and _count_bytes(tx, len(command.data) + EVENT_OVERHEAD) > MAX_WAITING_BYTES:
         _count_bytes(tx, -len(command.data) - EVENT_OVERHEAD)
@@ -67,12 +60,12 @@ def publish_event(tx: RunTransaction, command: PublishEvent) -> tuple[int, bool]
             "INSERT INTO topic_event (revision, topic, at, data) VALUES (?, ?, ?, ?)",
             (event, topic, command.at, command.data),
         )
-        if tx.actor is not None and tx.actor.run and tx.version >= RERUN_VERSION:
+        if tx.actor is not None and tx.actor.run:
             sql = "UPDATE topic_event SET sender = ? WHERE revision = ?"
             db.execute(sql, (tx.actor.run, event))
             if trial:
                 db.execute("INSERT INTO trial_event VALUES (?, ?)", (event, trial))
-            elif tx.version >= DATASET_VERSION:
+            else:
                 record_cause(tx, event_id(event), tx.actor.run)
         db.executemany(
             "INSERT INTO event_start (schedule, event, last, count, topic, outcome, run, reason,"
@@ -96,22 +89,21 @@ def keep_request(tx: RunTransaction, event: int, request: bytes) -> None:
         _count_bytes(tx, len(request))
 
 
-def _is_expired(tx: RunTransaction, since: int, at: int) -> bool:
+def _is_expired(since: int, at: int) -> bool:
     """Returns True if a key that was stored at `since` can identify another event at the time
     `at`."""
-    return tx.version >= KEY_AGE_VERSION and since < at - KEY_LIFE_MS
+    return since < at - KEY_LIFE_MS
 
 
 def _remember_key(tx: RunTransaction, command: PublishEvent, event: int) -> None:
     """Stores the key, and deletes some keys that are too old or exceed the limit."""
     db = tx.db
-    if tx.version >= KEY_AGE_VERSION:
-        again = db.value(
-            "DELETE FROM topic_key WHERE topic = ? AND key = ? RETURNING 1",
-            (command.topic, command.key),
-        )
-        if again is not None:
-            db.execute("UPDATE meta SET value = value - 1 WHERE key = 'topic_keys'")
+    again = db.value(
+        "DELETE FROM topic_key WHERE topic = ? AND key = ? RETURNING 1",
+        (command.topic, command.key),
+    )
+    if again is not None:
+        db.execute("UPDATE meta SET value = value - 1 WHERE key = 'topic_keys'")
     db.execute(
         "INSERT INTO topic_key (topic, key, event, at) VALUES (?, ?, ?, ?)",
         (command.topic, command.key, event, command.at),
@@ -139,20 +131,8 @@ def _count_bytes(tx: RunTransaction, change: int) -> int:
 
 def release_event(tx: RunTransaction, event: int) -> None:
     """Deletes the data of an event if all schedules have processed it."""
-    if tx.version >= KEPT_EVENT_VERSION:
-        _release_unless_kept(tx, event)
-        return
-    waits = tx.db.one("SELECT 1 FROM event_start WHERE event = ? AND outcome = 'waiting'", (event,))
-    if waits is None:
-        request = "length(request)" if tx.version >= DELIVERY_VERSION else "0"
-        size = tx.db.value(
-            f"DELETE FROM topic_event WHERE revision = ? RETURNING length(data) + {request}",
-            (event,),
-        )
-        if size is not None:
-            _count_bytes(tx, -size - EVENT_OVERHEAD)
-        if tx.version >= DATASET_VERSION:
-            _forget_trial(tx, event)
+    _release_unless_kept(tx, event)
+    return
 
 
 def _release_unless_kept(tx: RunTransaction, event: int) -> None:
@@ -203,25 +183,3 @@ def follow_topics(
         "INSERT INTO topic_schedule (schedule, topic) VALUES (?, ?)",
         [(name, topic) for name, topic in topics.items() if before.get(name) != topic],
     )
-
-
-def leave_out_waiting(tx: RunTransaction, at: int, schedule: str, reason: str) -> None:
-    """Below apply version 13, the waiting events get one common row with the reason."""
-    waiting = list(
-        tx.db.query(
-            "SELECT event, topic, received FROM event_start WHERE schedule = ?"
-            " AND outcome = 'waiting' ORDER BY event",
-            (schedule,),
-        )
-    )
-    if not waiting:
-        return
-    tx.db.execute("DELETE FROM event_start WHERE schedule = ? AND outcome = 'waiting'", (schedule,))
-    first, topic, received = waiting[0]
-    tx.db.execute(
-        "INSERT INTO event_start (schedule, event, last, count, topic, outcome, run, reason,"
-        " received, at) VALUES (?, ?, ?, ?, ?, 'skipped', '', ?, ?, ?)",
-        (schedule, first, waiting[-1][0], len(waiting), topic, reason, received, at),
-    )
-    for event, _, _ in waiting:
-        release_event(tx, event)

@@ -12,11 +12,7 @@ from grampus.domain.schedules.event_schedule import HOOK_TOPICS
 from grampus.domain.workflow import Param, Schedule
 from grampus.errors import Compacted
 from grampus.ledger.apply_versions import (
-    DELIVERY_VERSION,
     HELD_USER_VERSION,
-    KEPT_EVENT_VERSION,
-    LOG_VERSION,
-    TOPIC_VERSION,
 )
 from grampus.ledger.runs.apply.workflows.kept_ticks import find_event
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -57,53 +53,41 @@ class WaitingEvent(Struct, frozen=True):
 
 def _select_hooks(queries: RunQueries) -> str:
     columns = "name, scheme, token, secret, created, author, received, events"
-    if queries.has_version(DELIVERY_VERSION):
-        columns += ", refused, refused_at, refusal"
+    columns += ", refused, refused_at, refusal"
     if queries.has_version(HELD_USER_VERSION):
         columns += f", '{HOOK_TOPICS}' || name IN (SELECT name FROM held_user)"
     return f"SELECT {columns} FROM hook"
 
 
 def list_hooks(queries: RunQueries) -> list[HookView]:
-    if not queries.has_version(TOPIC_VERSION):
-        return []
     rows = queries.database.query(f"{_select_hooks(queries)} ORDER BY name")
     return [HookView(*row) for row in rows]
 
 
 def read_hook(queries: RunQueries, name: str) -> HookView | None:
-    if not queries.has_version(TOPIC_VERSION):
-        return None
     row: Any = queries.database.one(f"{_select_hooks(queries)} WHERE name = ?", (name,))
     return None if row is None else HookView(*row)
 
 
 def schedules_of_topic(queries: RunQueries, topic: str) -> list[str]:
     """Returns the names of the workflows that an event of the topic starts."""
-    if not queries.has_version(TOPIC_VERSION):
-        return []
     found = queries.database.query(
         "SELECT schedule FROM topic_schedule WHERE topic = ? ORDER BY schedule", (topic,)
     )
     return [schedule for (schedule,) in found]
 
 
-def _ready(queries: RunQueries) -> str:
-    """Returns a subquery for the events that wait for the leader."""
-    if not queries.has_version(KEPT_EVENT_VERSION):
-        return "(SELECT * FROM event_start WHERE outcome = 'waiting')"
-    return (
-        "(SELECT * FROM event_start INDEXED BY event_start_ready"
-        " WHERE outcome = 'waiting' AND stage != 'held')"
-    )
+#: A subquery for the events that wait for the leader.
+_READY = (
+    "(SELECT * FROM event_start INDEXED BY event_start_ready"
+    " WHERE outcome = 'waiting' AND stage != 'held')"
+)
 
 
 def waiting_schedules(queries: RunQueries) -> list[str]:
     """Returns the names of the workflows whose schedules have unprocessed events."""
-    if not queries.has_version(TOPIC_VERSION):
-        return []
     found = queries.database.query(
-        f"SELECT schedule FROM topic_schedule t WHERE EXISTS (SELECT 1 FROM {_ready(queries)} e"
+        f"SELECT schedule FROM topic_schedule t WHERE EXISTS (SELECT 1 FROM {_READY} e"
         " WHERE e.schedule = t.schedule) ORDER BY schedule"
     )
     return [schedule for (schedule,) in found]
@@ -116,9 +100,9 @@ def next_events(queries: RunQueries, schedule: str, limit: int) -> list[WaitingE
         view = queries.schedule(schedule)
         if view is None:
             return []
-        request = ", t.request" if queries.has_version(DELIVERY_VERSION) else ""
+        request = ", t.request"
         rows = db.query(
-            f"SELECT e.event, e.received, t.data{request} FROM {_ready(queries)} e CROSS JOIN"
+            f"SELECT e.event, e.received, t.data{request} FROM {_READY} e CROSS JOIN"
             " topic_event t ON t.revision = e.event WHERE e.schedule = ? ORDER BY e.event LIMIT ?",
             (schedule, limit),
         )
@@ -139,8 +123,6 @@ class KeptRange(Struct, frozen=True):
 
 def read_kept_range(queries: RunQueries, schedule: str, event: int | None) -> KeptRange | None:
     """Returns None if the schedule has kept no event, or not this one."""
-    if not queries.has_version(KEPT_EVENT_VERSION):
-        return None
     db = queries.database
     first, last = db.one(
         "SELECT min(event), max(event) FROM event_start INDEXED BY event_start_kept"
@@ -196,8 +178,6 @@ def read_kept_events(
     ledger stores no events yet.
 
     Raises Compacted when events after that revision have been deleted."""
-    if not queries.has_version(LOG_VERSION):
-        return None
     db = queries.database
     with db.transaction():
         newest: int = db.value("SELECT value FROM meta WHERE key = 'revision'")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from grampus.ledger.access.commands import AddPerson, GrantRole
 from grampus.ledger.access.logins import LogInByProvider
-from grampus.ledger.apply_versions import CHOICE_VERSION, VAULT_VERSION
+from grampus.ledger.apply_versions import CHOICE_VERSION
 from grampus.ledger.runs.commands import DeleteWorkflow
 from grampus.ledger.services.commands import DeleteService
 from grampus.ledger.subject import Subject, after, around, on_events
@@ -18,7 +18,6 @@ from grampus.ledger.vault.commands import (
 )
 
 VAULT = Subject(
-    VAULT_VERSION,
     commands={
         AddVaultKey: apply.add_key,
         RecordKeyBackup: apply.record_backup,
@@ -27,7 +26,7 @@ VAULT = Subject(
     },
 )
 CHOICES = Subject(
-    CHOICE_VERSION,
+    since=CHOICE_VERSION,
     commands={PutForAll: choices.put_for_all},
     wraps=[
         after(choices.forget_choice, DeleteItem),

@@ -10,7 +10,7 @@ from grampus.domain.access.notes import NoteRights, owner_of_note
 from grampus.domain.access.roles import Grant, Role
 from grampus.ledger.access.queries import has_users
 from grampus.ledger.access.scopes import read_scope
-from grampus.ledger.apply_versions import ACCESS_VERSION, CHOICE_VERSION, VAULT_VERSION
+from grampus.ledger.apply_versions import CHOICE_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
 _FIELDS = msgspec.json.Decoder(dict[str, str])
@@ -66,8 +66,6 @@ class KeyView(Struct, frozen=True):
 
 def list_items(queries: RunQueries, prefix: str = "", name: str = "") -> list[ItemView]:
     """Returns all items whose names begin with `prefix`, or those with this name, in order."""
-    if not queries.has_version(VAULT_VERSION):
-        return []
     rows = queries.database.query(
         f"SELECT name, scope, kind, fields, key, stamp, changed, author, {_is_limited(queries)}"
         " FROM vault_item WHERE substr(name, 1, length(?1)) = ?1 AND ?2 IN ('', name)"
@@ -84,8 +82,6 @@ def list_items(queries: RunQueries, prefix: str = "", name: str = "") -> list[It
 
 def sealed_items(queries: RunQueries, name: str) -> list[SealedItem]:
     """Returns the items with this name, one for each scope."""
-    if not queries.has_version(VAULT_VERSION):
-        return []
     rows = queries.database.query(
         f"SELECT scope, kind, fields, key, sealed, {_is_limited(queries)} FROM vault_item"
         " WHERE name = ? ORDER BY scope",
@@ -134,14 +130,12 @@ def runs_earlier_note(queries: RunQueries, run: str, path: str) -> bool:
 
 def list_keys(queries: RunQueries) -> list[KeyView]:
     """Returns the vault keys, the newest one last."""
-    if not queries.has_version(VAULT_VERSION):
-        return []
     rows = queries.database.query(
         "SELECT id, group_concat(root), id IN (SELECT key FROM vault_item),"
         " id IN (SELECT id FROM vault_key_backup) FROM vault_key GROUP BY id ORDER BY number"
     )
     sql = "SELECT DISTINCT password_key FROM person"
-    of_passwords = queries.database.query(sql) if queries.has_version(ACCESS_VERSION) else []
+    of_passwords = queries.database.query(sql)
     return [
         KeyView(
             id, tuple(roots.split(",")), bool(is_used), bool(is_backed_up), (id,) in of_passwords
@@ -152,6 +146,4 @@ def list_keys(queries: RunQueries) -> list[KeyView]:
 
 def wrapped_keys(queries: RunQueries, id: str) -> dict[str, bytes]:
     """Returns the encrypted copies of a vault key by the id of their root key."""
-    if not queries.has_version(VAULT_VERSION):
-        return {}
     return dict(queries.database.query("SELECT root, wrapped FROM vault_key WHERE id = ?", (id,)))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import workflow_of
-from grampus.ledger.apply_versions import COVERAGE_VERSION, WINDOW_VERSION
 from grampus.ledger.backfills.commands import FireBackfill
 from grampus.ledger.backfills.selection import LIVE
 from grampus.ledger.backfills.ticks import tick_results
@@ -76,11 +75,10 @@ def accept_windows(handlers: Handlers, tx: RunTransaction, command: AcceptWindow
 
 
 TICK_WINDOWS = Subject(
-    COVERAGE_VERSION,
     contains={
         FireTickWindow: fire_with_window,
         FireBackfillWindow: fire_with_window,
         AcceptWindows: accept_windows,
     },
 )
-WINDOWS = Subject(WINDOW_VERSION, contains={WithWindows: apply_with_windows})
+WINDOWS = Subject(contains={WithWindows: apply_with_windows})

@@ -14,8 +14,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from msgspec.structs import replace
-
 from grampus.domain.cluster.latency import bucket_limit, quantile
 from grampus.domain.cluster.significance import is_above
 from grampus.domain.service import (
@@ -99,9 +97,6 @@ def decide(
 
     advice = f". To serve it anyway, run {finish_command(update.service)}"
     live, following = without_pinned(live), without_pinned(following)
-    if update.has_old_servers and update.compares_answers:
-        advice = ""
-        live, following = _count_refusals(live, following)
     if update.compares_answers and (why := find_misses(live, following, EARLY_CHANCE)):
         return command("reject", why + advice)
     if _fails_more(update, live, following, EARLY_CHANCE):
@@ -230,15 +225,6 @@ def _fails_more(
     # good answers do not prove that it never fails.
     allowed = gate + (live.failed + 1) / (live.requests + 2)
     return is_above(following.failed, following.requests, allowed, chance)
-
-
-def _count_refusals(
-    live: VersionTraffic, following: VersionTraffic
-) -> tuple[VersionTraffic, VersionTraffic]:
-    """Counts refusals as failures if only the live version has handled any request."""
-    usual, its = (replace(each, failed=each.failed + each.refused) for each in (live, following))
-    takes_other_inputs = usual.failed < usual.requests and its.failed == its.requests
-    return (usual, its) if takes_other_inputs else (live, following)
 
 
 def _has_only_failed(live: VersionTraffic, following: VersionTraffic) -> bool:

@@ -121,7 +121,7 @@ def _check_inputs(
 
 def _window(queries: RunQueries, view: BackfillView, plan: TickPlan, tick: int) -> Window | None:
     graph = queries.graph(view.workflow, view.version)
-    if graph is None or not keeps_windows(queries, graph.workflow):
+    if graph is None or not keeps_windows(graph.workflow):
         return None
     if source := view.tasks and source_in(queries.database, view.id, view.schedule, tick):
         return find_window(queries, source)

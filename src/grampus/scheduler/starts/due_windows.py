@@ -32,7 +32,7 @@ def with_due_windows(
 
 def _with_window(queries: RunQueries, command: FireTick, *, is_first: bool) -> FireTick:
     graph = queries.graph(workflow_of(command.workflow), command.version)
-    if graph is None or not keeps_windows(queries, graph.workflow):
+    if graph is None or not keeps_windows(graph.workflow):
         return command
     workflow = graph.workflow
     usual = own_window(workflow, command.tick, command.workflow)

@@ -20,11 +20,9 @@ from grampus.domain.schedules.event_request import EventRequest
 from grampus.domain.schedules.event_schedule import EventStart
 from grampus.errors import GrampusError
 from grampus.ids import run_id_of_key
-from grampus.ledger.apply_versions import KEPT_EVENT_VERSION, TEMPLATE_WARNING_VERSION
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.run_warnings.commands import WarnRun
 from grampus.ledger.runs.events import EventsReady, SchedulePlanned, WorkflowApplied
-from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.topics.commands import FireEvent, FireInGroup
 from grampus.ledger.topics.events import TopicEventPublished
@@ -128,8 +126,7 @@ class EventDriver:
         shown, blobs = set_large_aside(params, PARAMS_LIMIT)
         if not blobs:
             return shown
-        can_refer = await self._reads.query_with_retries(RunQueries.has_version, KEPT_EVENT_VERSION)
-        if self._store is None or not can_refer:
+        if self._store is None:
             return msgspec.json.encode(params)
         for hash, data in blobs.items():
             await self._store(hash, _in_one_piece(data))
@@ -169,9 +166,7 @@ class EventDriver:
         command = FireInGroup(fire.at, start.group, fire) if start.group else fire
         if not start.warnings:
             return [command]
-        if await self._reads.query_with_retries(RunQueries.has_version, TEMPLATE_WARNING_VERSION):
-            return [command, WarnRun(fire.at, fire.run, None, start.warnings)]
-        return [command]
+        return [command, WarnRun(fire.at, fire.run, None, start.warnings)]
 
 
 async def _in_one_piece(data: bytes) -> AsyncIterator[bytes]:

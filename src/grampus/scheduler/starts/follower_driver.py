@@ -13,10 +13,8 @@ import zoneinfo
 from collections.abc import Sequence
 
 from grampus.clock import Clock
-from grampus.ledger.apply_versions import COVERAGE_VERSION
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.following.queries import (
-    has_passed_windows,
     plan_follower,
     read_windows,
     waiting_followers,
@@ -106,8 +104,6 @@ def next_commands(
     commands = follow(
         now, epoch, plan, lambda step: resolve_window(params, definition, windows[step.revision])
     )
-    if not (has_passed_windows(queries, definition) or queries.has_version(COVERAGE_VERSION)):
-        return [*commands]
     return [
         with_window(each, windows[each.revision]) if each.revision in windows else each
         for each in commands

@@ -10,7 +10,6 @@ from grampus.domain.definition.polling import looking_limit
 from grampus.domain.schedules.needs import Need
 from grampus.domain.schedules.tick_names import describe_tick
 from grampus.domain.schedules.window import tick_sources
-from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.following.awaited import Awaited
 from grampus.ledger.following.strict_waits import look_at_wait
 from grampus.ledger.links.commands import FoundLink, LinkWait
@@ -67,8 +66,7 @@ def _look(queries: RunQueries, wait: OpenWait, now: int, outdated: _FirstOutdate
             text = f"for the end of run {borrower}, which has its place"
             found = Awaited("later", text, borrower)
     is_over, link = found.outcome != "later" or gives_up <= now, None
-    if queries.has_version(LINK_VERSION):
-        link = _link(wait, found, now, outdated, is_over=is_over)
+    link = _link(wait, found, now, outdated, is_over=is_over)
     if is_over:
         outcome: Literal["done", "fail", "expire"]
         outcome = "expire" if found.outcome == "later" else found.outcome

@@ -162,7 +162,7 @@ def with_sub_run_windows(command: Command, found: Sequence[OpenWork]) -> Command
         NewWindow(work.run, work.index, started.window)
         for work in found
         for version, started in {x.version: x for x in (work.started, work.bound) if x}.items()
-        if versions.get((work.run, work.index)) == version and started.is_passed
+        if versions.get((work.run, work.index)) == version
     )
     return WithWindows(command.at, command, windows) if windows else command
 

@@ -10,7 +10,6 @@ import asyncio
 import logging
 from collections.abc import Sequence
 
-from grampus.ledger.apply_versions import SUB_RUN_VERSION
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.events import (
     RunCancelling,
@@ -86,6 +85,4 @@ class SubRunDriver:
 
 
 def _read(queries: RunQueries) -> tuple[list[str], list[tuple[str, int, int]]]:
-    if not queries.has_version(SUB_RUN_VERSION):
-        return [], []
     return passing_runs(queries.database), due_sub_runs(queries.database)

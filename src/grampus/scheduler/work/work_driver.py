@@ -35,9 +35,6 @@ from grampus.domain.templates.template import is_template
 from grampus.domain.values.references import Reference
 from grampus.domain.workflow import Approve, Python, StartWorkflow
 from grampus.errors import GrampusError
-from grampus.ledger.apply_versions import (
-    TEMPLATE_WARNING_VERSION,
-)
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.run_warnings.commands import WarnRun
 from grampus.ledger.runs.commands import Command, Refusal
@@ -348,7 +345,7 @@ class WorkDriver:
             return Decision(*key, "fail", f"{where}: {why}{advice_on_json(work)}")
 
     async def _warn(self, work: OpenWork, result: Condition) -> None:
-        if result.warnings and self._queries.has_version(TEMPLATE_WARNING_VERSION):
+        if result.warnings:
             command = WarnRun(self._clock.now(), work.run, work.index, result.warnings)
             await self._proposer.propose(command)
 

@@ -52,12 +52,6 @@ from grampus.errors import SecretMissing, TooLarge, VaultLocked
 from grampus.ids import content_hash
 from grampus.ledger.access.queries import has_users, hides_data_by_default
 from grampus.ledger.airflow.queries import read_position
-from grampus.ledger.apply_versions import (
-    COLUMN_VERSION,
-    OUTLINE_VERSION,
-    SPLIT_VERSION,
-    TRIAL_VERSION,
-)
 from grampus.ledger.bookings.queries import read_membership
 from grampus.ledger.bucket.queries import read_setting
 from grampus.ledger.calls.queries import CallArguments, read_arguments
@@ -340,7 +334,7 @@ class AssignmentBuilder:
                 file_warnings=tuple(file_warnings),
                 result_is_read=task.name in read_results,
                 files_are_read=task.name in read_files,
-                splits_files=splits_files(task) and self._queries.has_version(SPLIT_VERSION),
+                splits_files=splits_files(task),
                 splits_columns=self._splits_columns(task, order.index),
                 holds_leftovers=run.is_trial,
                 later_uses=later_uses,
@@ -355,7 +349,7 @@ class AssignmentBuilder:
             ),
         )  # fmt: skip
         if datasets:
-            assign = with_format(self._queries, assign)
+            assign = with_format(assign)
         if task.requires or model is not None:
             pins = read_scope(self._queries, order.run, order.index)
             assign = replace(assign, invocation=replace(assign.invocation, pins=pins))
@@ -366,11 +360,7 @@ class AssignmentBuilder:
         return self._with_booking(assign, order, run) if run.graph.booked else assign
 
     def _splits_columns(self, task: Task, index: int) -> bool:
-        return (
-            isinstance(task.action, Python)
-            and (element_number(index) or 0) < MAX_SPLIT_ELEMENTS
-            and self._queries.has_version(COLUMN_VERSION)
-        )
+        return isinstance(task.action, Python) and (element_number(index) or 0) < MAX_SPLIT_ELEMENTS
 
     def _with_booking(self, assign: Assign, order: SendAssign, run: RunContext) -> Assign | None:
         """Adds what was booked for the attempt. Returns None if it has ended meanwhile."""
@@ -541,8 +531,7 @@ class AssignmentBuilder:
 
     def _is_trial(self, workflow: str, version: int) -> bool:
         sql = "SELECT trial FROM workflow_version WHERE name = ? AND version = ?"
-        has_trials = self._queries.has_version(TRIAL_VERSION)
-        return has_trials and bool(self._queries.database.value(sql, (workflow, version)))
+        return bool(self._queries.database.value(sql, (workflow, version)))
 
     def _readers(self, run: RunContext) -> tuple[frozenset[str], frozenset[str]]:
         """Returns `read_by_tasks` for the workflow of a run."""
@@ -580,7 +569,7 @@ class AssignmentBuilder:
             if len(self._outlined) >= _MAX_CACHED:
                 self._outlined.clear()
             self._outlined[key] = read_by_servers(run.graph.workflow)
-        return task.name in self._outlined[key] and self._queries.has_version(OUTLINE_VERSION)
+        return task.name in self._outlined[key]
 
     def _look(self, spec: bytes, order: SendAssign) -> tuple[bytes, str]:
         """Returns a task that polls, with the timeout of this attempt, and the text that its last

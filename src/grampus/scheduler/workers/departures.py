@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from grampus.clock import Clock
-from grampus.ledger.apply_versions import ELASTIC_VERSION
 from grampus.ledger.elastic.commands import SetLeaving
 from grampus.ledger.elastic.queries import count_live_attempts, ephemeral_name, read_drain
 from grampus.ledger.proposer import Proposer
@@ -20,21 +19,17 @@ class Departures:
         self._proposer, self._queries, self._clock = proposer, queries, clock
 
     async def set_leaving(self, session: int, leaving: bool) -> None:
-        if not self._queries.has_version(ELASTIC_VERSION):
-            return
         drain = read_drain(self._queries.database, session)
         if drain is not None and drain.is_changed_by(leaving):
             await self._proposer.propose(SetLeaving(self._clock.now(), session, leaving))
 
     async def drain(self, session: int) -> int | None:
         """Drains a session, and returns `Draining.attempts`."""
-        if not self._queries.has_version(ELASTIC_VERSION):
-            return None
         await self.set_leaving(session, True)
         return count_live_attempts(self._queries.database, session)
 
     async def warn_of_unsent_logs(self, session: int, numbers: Sequence[int]) -> None:
-        if not numbers or not self._queries.has_version(ELASTIC_VERSION):
+        if not numbers:
             return
         if name := ephemeral_name(self._queries.database, session):
             text = (

@@ -9,7 +9,6 @@ import msgspec
 
 from grampus.clock import Clock
 from grampus.domain.resources.demand import WorkerSize
-from grampus.ledger.apply_versions import ELASTIC_VERSION
 from grampus.ledger.elastic.commands import (
     DeleteSessions,
     ElasticCommand,
@@ -62,8 +61,6 @@ class EphemeralWorkerDriver:
 
     async def check(self) -> None:
         read = self._reads.query_with_retries
-        if not await read(lambda queries: queries.has_version(ELASTIC_VERSION)):
-            return
         at, ticks = self._clock.now(), self._clock.ticks()
         vanished = await read(lambda queries: list_vanished(queries.database))
         self._vanished = {each: self._vanished.get(each, ticks) for each in vanished}

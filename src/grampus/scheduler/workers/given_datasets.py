@@ -9,20 +9,19 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from grampus.domain.datasets.formats import NEWEST_FORMAT
 from grampus.domain.datasets.joining import describe_joining
 from grampus.domain.datasets.options import DatasetUse, in_full, uses_of
 from grampus.domain.datasets.records import describe_no_records, is_records, owner_of
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.domain.flow.own_partitions import Dates, passes
 from grampus.domain.workflow import DatasetRead
-from grampus.ledger.apply_versions import COMPRESSION_VERSION
 from grampus.ledger.datasets.late_reloads import describe_late_reloads
 from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.deployments.dataset_writers import is_joining
 from grampus.ledger.runs.dataset_flow.earlier_rules import names_many
 from grampus.ledger.runs.dataset_flow.inputs import read_levels
 from grampus.ledger.runs.dataset_flow.viewpoints import describe_surprises
-from grampus.ledger.runs.dataset_formats import choose_format
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
     is_draft,
@@ -37,7 +36,6 @@ from grampus.ledger.runs.dataset_rows import (
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import (
     MANY_PARTITIONS,
-    has_partitions,
     read_depth,
     read_given_partitions,
     read_names_near,
@@ -200,7 +198,7 @@ def read_warnings(queries: RunQueries, graph: Graph, run: str, index: int) -> tu
 def _describe_surprises(queries: RunQueries, graph: Graph, run: str, index: int) -> Iterator[str]:
     """Only the rules from before `format: 3` have any."""
     db, reads = queries.database, graph.task(index).reads
-    if graph.workflow.data_rules or not reads or not has_partitions(db):
+    if graph.workflow.data_rules or not reads:
         return
 
     def has_own_partitions(name: str) -> bool:
@@ -219,6 +217,5 @@ def _passes(read_and_dates: bytes) -> bool:
     return passes(*msgspec.json.decode(read_and_dates, type=tuple[DatasetRead, list[Dates]]))
 
 
-def with_format(queries: RunQueries, assign: Assign) -> Assign:
-    format = choose_format(queries.has_version(COMPRESSION_VERSION))
-    return replace(assign, invocation=replace(assign.invocation, dataset_format=format))
+def with_format(assign: Assign) -> Assign:
+    return replace(assign, invocation=replace(assign.invocation, dataset_format=NEWEST_FORMAT))

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from grampus.ids import content_hash
-from grampus.ledger.apply_versions import FILE_DATE_VERSION
 from grampus.ledger.runs.file_dates import read_dates
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.protocol.attempts import GivenDates
@@ -34,8 +33,7 @@ class DatesReader:
         known = self._known.get((workflow, version))
         if known is not None and abs(now - known.read_at) < _RENEW_MS:
             return known.given
-        has_tables = self._queries.has_version(FILE_DATE_VERSION)
-        data = read_dates(self._queries.database, workflow, version, has_tables=has_tables)
+        data = read_dates(self._queries.database, workflow, version)
         given = GivenDates(content_hash(data), data if len(data) <= MAX_INLINE_BYTES else None)
         if given.data is None:
             new_blobs[given.hash] = data

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.airflow.homes import GivenHome, folder_of, project_of, trial_home
-from grampus.ledger.apply_versions import HOME_VERSION
 from grampus.ledger.deployments.queries import source_of
 from grampus.ledger.homes import queries
 from grampus.ledger.runs.graph import Graph
@@ -26,7 +25,7 @@ class GivenHomes:
         """Returns the home, if the run has one, and why the attempt has to fail, or ""."""
         if not (project := project_of(graph.tasks)):
             source = "" if is_trial else source_of(self._reads, graph.workflow.name)
-            has_homes = source and self._reads.has_version(HOME_VERSION)
+            has_homes = source
             is_placed = has_homes and queries.read_home(self._reads.database, source).disk
             is_left_out = is_placed and self._newest_of(source)[0] is not None
             return GivenHome(

@@ -9,7 +9,6 @@ from grampus.domain.later_uses import find_later_uses
 from grampus.domain.run import Value
 from grampus.domain.values.later_use import decode_uses, uses_for_call
 from grampus.domain.workflow import Python, Shell, Task
-from grampus.ledger.apply_versions import LATER_USES_VERSION
 from grampus.ledger.calls.queries import read_later_uses
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -50,8 +49,6 @@ class LaterUses:
         return self._of_params[run]
 
     def _read_caller(self, run: str) -> bytes:
-        if not self._queries.has_version(LATER_USES_VERSION):
-            return b""
         row = self._queries.database.one(
             "SELECT r.id, r.workflow, r.version, o.idx FROM origin o JOIN run r ON r.id = o.owner"
             " WHERE o.run = ?",

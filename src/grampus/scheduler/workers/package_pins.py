@@ -9,12 +9,10 @@ from grampus.domain.definition.pins import Pins, agrees_with
 from grampus.domain.flow.elements import task_index
 from grampus.domain.values.export import is_export
 from grampus.errors import NotFound, Refused
-from grampus.ledger.apply_versions import PACKAGE_VERSION
 from grampus.ledger.outputs.exports import find_maker, read_source
 from grampus.ledger.packages.commands import RecordPins
 from grampus.ledger.packages.queries import (
     ListKey,
-    group_of,
     read_digests,
     read_generation,
     read_pins,
@@ -41,14 +39,14 @@ def read_scope(queries: RunQueries, run: str, index: int) -> PinScope | None:
 
 def _list_key(queries: RunQueries, run: str, index: int) -> ListKey | None:
     row = queries.database.one("SELECT workflow, version FROM run WHERE id = ?", (run,))
-    if row is None or not queries.has_version(PACKAGE_VERSION):
+    if row is None:
         return None
     workflow, version = row
     graph = queries.graph(workflow, version)
     if graph is None or (key := graph.package_lists.get(task_index(index))) is None:
         return None
     generation = read_generation(queries.database, workflow, run)
-    return ListKey(workflow, generation, key, group_of(queries, graph, task_index(index)))
+    return ListKey(workflow, generation, key, graph.task(task_index(index)).group)
 
 
 class PackagePins:

@@ -41,19 +41,7 @@ def _has_long_list(report: Report) -> bool:
 
 
 class ReportWriter:
-    def __init__(
-        self,
-        proposer: Proposer,
-        clock: Clock,
-        takes_partial: Callable[[], bool] = bool,
-        takes_warnings: Callable[[], bool] = bool,
-        takes_transfers: Callable[[], bool] = bool,
-    ) -> None:
-        """`takes_partial` returns True if the ledger tells partial outputs from results. Such a
-        ledger also takes `ReportAttempt2`. `takes_warnings` returns True if it stores warnings."""
-        self._takes_warnings = takes_warnings
-        self._takes_transfers = takes_transfers
-        self._takes_partial = takes_partial
+    def __init__(self, proposer: Proposer, clock: Clock) -> None:
         #: Proposes reports, and returns their answers. The owner may set another function, which
         #: also proposes the starts of tasks that become ready with them.
         self.propose: Callable[..., Awaitable[list[object]]] = proposer.propose
@@ -159,13 +147,12 @@ class ReportWriter:
         return offers
 
     def _process(self, report: Report | ReportHealth) -> RecordProcess | None:
-        """Only tasks with `reuse: run` have a record, so the ledger knows the command."""
         if isinstance(report, ReportHealth) or report.process is None:
             return None
         return RecordProcess(self._clock.now(), report.session, report.n, report.process)
 
     def _transfers(self, report: Report | ReportHealth) -> RecordTransfers | None:
-        if isinstance(report, ReportHealth) or not (report.transfers and self._takes_transfers()):
+        if isinstance(report, ReportHealth) or not report.transfers:
             return None
         return RecordTransfers(self._clock.now(), report.session, report.n, report.transfers)
 
@@ -174,8 +161,7 @@ class ReportWriter:
             return None
         warnings = report.warnings
         is_success = report.state == AttemptState.SUCCEEDED
-        has_details = warnings or report.image or report.cache or report.startup
-        if not has_details or not self._takes_warnings():
+        if not (warnings or report.image or report.cache or report.startup):
             return None
         use, result = report.cache, None
         if is_success and use is not None and use.record and not use.source:
@@ -190,14 +176,14 @@ class ReportWriter:
             return report
         output = report.output
         if report.partial is not None and report.state != AttemptState.SUCCEEDED:
-            output = report.partial if self._takes_partial() else None
+            output = report.partial
         fields = (
             self._clock.now(), report.session, report.n, report.state, when, report.exit,
             report.error, report.exception, output, report.stdout, report.stderr,
             report.took,
         )  # fmt: skip
         more = report.cause, report.usage, report.summary, report.files
-        if more != ("", None, None, None) and self._takes_partial():
+        if more != ("", None, None, None):
             return ReportAttempt2(*fields, *more)
         return ReportAttempt(*fields)
 

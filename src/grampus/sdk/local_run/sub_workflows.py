@@ -40,7 +40,6 @@ def sub_run_of(
         0,
         workflow.params,
         window,
-        True,
         passed,
         action.untyped,
         workflow.tested_params,

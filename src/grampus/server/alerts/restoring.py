@@ -10,7 +10,6 @@ from grampus.clock import SystemClock
 from grampus.domain.secrets.connection import ConnectionKind
 from grampus.domain.secrets.secret import CONNECTIONS
 from grampus.ledger.alerts.commands import AlertCommand, DropAlerts, MuteAlerts
-from grampus.ledger.apply_versions import ALERT_VERSION
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -29,8 +28,6 @@ def drop_old_alerts(path: Path, by: str, *, quiet: bool = False) -> list[str]:
     not notice that the original cluster is down. Returns the names of the deleted connections."""
     ledger = Ledger(path)
     try:
-        if ledger.apply_version < ALERT_VERSION:
-            return []
         now = SystemClock().now()
         commands: list[AlertCommand | DeleteItem] = [DropAlerts(now, by)]
         names: list[str] = []

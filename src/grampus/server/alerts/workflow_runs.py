@@ -22,7 +22,6 @@ from grampus.ids import next_run_id, run_id_of_key
 from grampus.ledger.alerts.commands import ALERT_PARAM, ALERT_REQUEST
 from grampus.ledger.alerts.subjects import SERVICE, UPDATE
 from grampus.ledger.alerts.views import AlertView
-from grampus.ledger.apply_versions import WINDOW_VERSION
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import Refusal, SubmitRun
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -56,9 +55,7 @@ class AlertRuns:
             windows = await self._reads.query(_read_windows, message.alerts[:MAX_LISTED])
             given = {ALERT_PARAM: _document(message, windows)} if has_param else {}
             passed = next(filter(None, windows), None)
-            if passed is not None and await self._reads.query(
-                RunQueries.has_version, WINDOW_VERSION
-            ):
+            if passed is not None:
                 window = passed_window(passed, definition)
             else:
                 passed, window = None, own_window(definition, now)

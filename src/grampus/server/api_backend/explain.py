@@ -18,7 +18,6 @@ from msgspec.structs import replace
 from grampus.api.backend import LogReading
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.errors import GrampusError, ProtocolError
-from grampus.ledger.apply_versions import LENDING_VERSION
 from grampus.ledger.following.deadlocks import find_deadlock
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
@@ -56,8 +55,6 @@ def last_line(output: bytes) -> str:
 
 def read_advice(queries: RunQueries, run: str, state: RunState) -> list[Reason]:
     """Returns the reasons that depend on other runs, and that only a user can remove."""
-    if not queries.has_version(LENDING_VERSION):
-        return []  # An older server could not decode their codes.
     with queries.database.transaction():
         deadlock = None if state in FINAL_RUN else find_deadlock(queries, run)
         retry = read_retry_advice(queries.database, run, state)

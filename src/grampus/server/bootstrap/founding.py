@@ -114,7 +114,7 @@ async def found_cluster(
     history: str,
     *,
     disk: Disk | None = None,
-    version: int = versions.FIRST,
+    version: int = versions.OLDEST_APPLIED,
 ) -> FolderState:
     """Turns the folder into that of a cluster's first server. The content of its ledger is kept.
     Without one, the cluster begins at the apply version `version`.
@@ -217,7 +217,7 @@ def _install_ledger(
     skip: int,
     disk: Disk | None,
     rest: Generation | None = None,
-    version: int = versions.FIRST,
+    version: int = versions.OLDEST_APPLIED,
     prepare: Prepare | None = None,
 ) -> FolderState:
     """Copies the ledger `source`, applies the log of the generation `rest` to the copy, makes `me`

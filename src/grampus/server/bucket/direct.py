@@ -19,7 +19,7 @@ from grampus.domain.run import BLOB_LIMIT
 from grampus.domain.values.tail import MAX_TAIL_BYTES, Tail
 from grampus.errors import GrampusError, Refused
 from grampus.ledger.bucket.commands import UNUSED_MS, RecordUpload, ReportDetour
-from grampus.ledger.bucket.queries import Setting, allows_direct_access, read_detours, read_setting
+from grampus.ledger.bucket.queries import Setting, read_detours, read_setting
 from grampus.protocol import BlobPiece, GetBlob, HasBlob, PutBlob
 from grampus.protocol.direct import UPLOAD_PART_BYTES, BucketLink, Direct, Upload
 from grampus.scheduler.workers.blob_handler import BlobHandler
@@ -62,8 +62,6 @@ class DirectAccess:
         if the last probe is old. Raises BucketUnavailable."""
         transfers = self._transfers
         bucket = await transfers.connect(setting.url)
-        if not await transfers.query(allows_direct_access):
-            return Access(setting, bucket, Abilities(reason="some servers need an upgrade"))
 
         def known() -> Access | None:
             last = self._probed

@@ -14,12 +14,8 @@ from grampus.datasets.compression import MAX_PACK_BYTES
 from grampus.domain.datasets.expiry import describe_early_expiry
 from grampus.domain.health.disks import DiskSpace, low_disk
 from grampus.errors import GrampusError
-from grampus.ledger.apply_versions import HEALTH_VERSION, LARGE_VALUE_VERSION
-from grampus.ledger.commands import Refusal
 from grampus.ledger.datasets.early_expiry import next_early_expiries
-from grampus.ledger.outputs.commands import ReportFullDisk
 from grampus.ledger.proposer import Proposer
-from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.blob_threads import on_blob_thread
@@ -81,13 +77,7 @@ class DiskAlert:
             self._has_alerted = False
         if self._full < FULL_CHECKS or self._has_alerted:
             return
-        if await self._reads.query_with_retries(RunQueries.has_version, HEALTH_VERSION):
-            return
-        if await self._reads.query_with_retries(RunQueries.has_version, LARGE_VALUE_VERSION):
-            (answer,) = await self._proposer.propose(
-                ReportFullDisk(self._clock.now(), self._server)
-            )
-            self._has_alerted = not isinstance(answer, Refusal)
+        return
 
     async def _expire_early(self) -> None:
         for command in await self._reads.query_with_retries(next_early_expiries, self._clock.now()):

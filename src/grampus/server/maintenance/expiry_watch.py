@@ -9,11 +9,9 @@ from typing import TYPE_CHECKING
 from grampus.clock import Clock
 from grampus.domain.cluster.expiry import Expiring, find_notice
 from grampus.errors import GrampusError, Refused
-from grampus.ledger.apply_versions import EXPIRY_VERSION
 from grampus.ledger.expiry import queries
 from grampus.ledger.expiry.commands import RecordSnapshot, ReportExpiry
 from grampus.ledger.proposer import Proposer
-from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.scheduler.wake_signal import WakeSignal
 
@@ -73,8 +71,6 @@ class ExpiryWatch:
 
     async def check(self) -> None:
         await self.adopt_authority()
-        if not await self._reads.query(RunQueries.has_version, EXPIRY_VERSION):
-            return
         if (taken := self._snapshot) is not None:
             await self._proposer.propose(RecordSnapshot(taken))
             if self._snapshot == taken:

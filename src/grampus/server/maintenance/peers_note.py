@@ -5,11 +5,9 @@ from __future__ import annotations
 import asyncio
 
 from grampus.clock import Clock
-from grampus.ledger.apply_versions import RESTORE_VERSION
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.restores.commands import NotePeers
 from grampus.ledger.restores.queries import read_peers
-from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.scheduler.proposing import propose_or_refuse
 
@@ -21,6 +19,5 @@ async def note_peers(
 ) -> None:
     """Returns when the ledger has these peers."""
     while await reads.query_with_retries(lambda queries: read_peers(queries.database)) != peers:
-        if await reads.query_with_retries(RunQueries.has_version, RESTORE_VERSION):
-            await propose_or_refuse(proposer, [NotePeers(clock.now(), peers)], RETRY_S)
+        await propose_or_refuse(proposer, [NotePeers(clock.now(), peers)], RETRY_S)
         await asyncio.sleep(RETRY_S)

@@ -24,7 +24,7 @@ from grampus.ledger.runs.commands import CancelRun, Refusal, SubmitRun
 from grampus.ledger.runs.events import ServiceChanged
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.services.commands import ControlUpdate, MarkEmbeddings, RecordFindings
-from grampus.ledger.services.queries.findings import can_record_findings, has_findings
+from grampus.ledger.services.queries.findings import has_findings
 from grampus.ledger.services.queries.preflights import (
     Preflight,
     find_gate_run,
@@ -232,8 +232,7 @@ class PreflightDriver:
             )
         except (GrampusError, OSError) as error:
             log.warning("the examples of the preflight of %s can't be stored: %s", service, error)
-        can_record = await self._reads.query_with_retries(can_record_findings)
-        if not (report.findings and can_record):
+        if not report.findings:
             return report.findings
         version, since = preflight.following.number, preflight.since
         await self._proposer.propose(

@@ -19,14 +19,12 @@ from grampus.domain.definition.workflow_pattern import FOR_NOTES, best_pattern
 from grampus.domain.secrets.choice import explain_limit, missing_choice
 from grampus.domain.secrets.connection import (
     CLUSTER_KINDS,
-    NEWER_VERSION,
     TASK_KINDS,
     Connection,
     ConnectionKind,
     all_fields,
     check_fields,
     complete_fields,
-    describe_newer,
     mask_field,
     pick_field,
     put_arguments,
@@ -48,7 +46,6 @@ from grampus.errors import (
     SecretMissing,
     TooLarge,
     VaultLocked,
-    VersionMismatch,
 )
 from grampus.ledger.access.queries import has_users
 from grampus.ledger.apply_versions import CHOICE_VERSION
@@ -258,11 +255,6 @@ class Vault:
         if kind is ConnectionKind.OIDC and (name, scope or "*") != (PROVIDER_NAME, "*"):
             text = f"a cluster has one identity provider: name it {PROVIDER_NAME}, without --for"
             raise InvalidInput([Problem(text, field="name")])
-        newer = describe_newer(kind, fields)
-        if newer and not self._queries.has_version(NEWER_VERSION):
-            raise VersionMismatch(
-                f"a connection with {newer} needs the newest Grampus on every server"
-            )
         for field, value in fields.items():
             for text in mask_field(field, value) if kind in TASK_KINDS else ():
                 check_value(text, field, "the password or token in it")

@@ -17,7 +17,7 @@ from unittest.mock import patch
 from msgspec.structs import replace
 
 from grampus.consensus.raft.snapshots import LEDGER_FILE
-from grampus.ledger.versions import FIRST
+from grampus.ledger.versions import OLDEST_APPLIED
 from grampus.server.maintenance import checksum_migration
 from grampus.server.repair import files, ledger_care
 from grampus.storage.generation import Generation
@@ -39,9 +39,13 @@ def early_checksums(delay_s: float = 0.5) -> Iterator[None]:
     """Allows checksums at the first apply version, whose ledgers are the cheapest."""
     with (
         patch.multiple(
-            checksum_migration, CHECKSUM_VERSION=FIRST, DELAY_S=delay_s, RETRY_S=5.0, POLL_S=0.3
+            checksum_migration,
+            CHECKSUM_VERSION=OLDEST_APPLIED,
+            DELAY_S=delay_s,
+            RETRY_S=5.0,
+            POLL_S=0.3,
         ),
-        patch.object(ledger_care, "CHECKSUM_VERSION", FIRST),
+        patch.object(ledger_care, "CHECKSUM_VERSION", OLDEST_APPLIED),
         patch.object(files, "MAX_REPAIRS", 100),
     ):
         yield
@@ -65,7 +69,7 @@ class DamagedCluster(SimCluster):
     def __init__(self, seed: int, folder: Path) -> None:
         super().__init__(seed, folder)
         self._rng = random.Random(f"damage {seed}")
-        self.settings = replace(self.settings, upgrade=False, initial_version=FIRST)
+        self.settings = replace(self.settings, upgrade=False, initial_version=OLDEST_APPLIED)
         self.initial_voters = max(3, self.initial_voters)
         self.operator = _CarefulOperator(self)
         self._scrubbed_at = 0.0

@@ -123,7 +123,7 @@ class FileCluster(SimCluster):
     def _read_names(self) -> set[str]:
         ledgers = [each.ledger for each in self.running_servers() if each.ledger is not None]
         ledger = max(ledgers, key=lambda each: each.applied_index, default=None)
-        if ledger is None or ledger.apply_version < NOTE_VERSION:
+        if ledger is None:
             return set()
         return {hash for (hash,) in ledger.database.query("SELECT hash FROM note_version")}
 

@@ -21,7 +21,7 @@ from grampus.domain.cluster.member import Member
 from grampus.domain.health.disks import DiskSpace
 from grampus.ledger.keys.limits import MAX_HISTORY_ROWS
 from grampus.ledger.ledger import Ledger
-from grampus.ledger.versions import FIRST
+from grampus.ledger.versions import OLDEST_APPLIED
 from grampus.server.bootstrap.founding import FolderState, read_folder_state
 from grampus.server.maintenance.ledger_audit import INTERVAL_S
 from grampus.storage.generation import Generation
@@ -53,7 +53,7 @@ class Settings(Struct, frozen=True):
     #: Whether the next version is installed during the simulation.
     upgrade: bool = False
     #: The newest apply version that the programs support until then.
-    initial_version: int = FIRST
+    initial_version: int = OLDEST_APPLIED
 
 
 class SimLedger(Ledger):

@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from unittest.mock import patch
 
 import msgspec
 from msgspec import Struct
@@ -20,11 +20,14 @@ from grampus.ledger.keys import handlers as cluster_handlers
 from grampus.ledger.keys.commands import Put
 from grampus.ledger.keys.keyspace import Keyspace
 from grampus.ledger.migrations.scripts import scripts
-from grampus.ledger.runs.apply import handlers as runs_handlers
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.subject import Subject
+from grampus.storage.sqlite.migrations import schema_version
 
 #: The newest apply version of the product, and the simulated one after it.
 NEWEST = versions.newest()
 NEXT = NEWEST + 1
+_NEWEST_PUT = cluster_handlers.HANDLERS[Put]
 
 
 class Mark(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="mark"):
@@ -38,31 +41,25 @@ def encode_mark(mark: Mark) -> bytes:
     return msgspec.msgpack.encode(mark)
 
 
-def _mark(space: Keyspace, command: Mark) -> str:
-    space.db.execute(
-        "INSERT OR REPLACE INTO mark (key, at) VALUES (?, ?)", (command.key, command.at)
-    )
+def _mark(tx: RunTransaction, command: Mark) -> str:
+    tx.db.execute("INSERT OR REPLACE INTO mark (key, at) VALUES (?, ?)", (command.key, command.at))
     return "marked"
 
 
 def _put(space: Keyspace, command: Put) -> object:
-    answer = cluster_handlers.HANDLERS[NEWEST][Put](space, command)
-    space.db.execute("UPDATE kv SET puts = puts + 1 WHERE key = ?", (command.key,))
+    answer = _NEWEST_PUT(space, command)
+    if schema_version(space.db) == NEXT:
+        space.db.execute("UPDATE kv SET puts = puts + 1 WHERE key = ?", (command.key,))
     return answer
 
 
 @contextlib.contextmanager
 def known() -> Iterator[None]:
     """Registers the next version while the context is active."""
-    tables: list[tuple[dict[int, Any], Any]] = [
-        (cluster_handlers.HANDLERS, {**cluster_handlers.HANDLERS[NEWEST], Put: _put, Mark: _mark}),
-        (runs_handlers.HANDLERS, runs_handlers.HANDLERS[NEWEST]),
-        (scripts(), Path(__file__).with_name("schema_next.sql").read_text()),
-    ]
-    try:
-        for table, of_next in tables:
-            table[NEXT] = of_next
+    subjects = (*versions.SUBJECTS, Subject(since=NEXT, commands={Mark: _mark}))
+    with (
+        patch.multiple(versions, NEWEST=NEXT, SUBJECTS=subjects),
+        patch.dict(cluster_handlers.HANDLERS, {Put: _put}),
+        patch.dict(scripts(), {NEXT: Path(__file__).with_name("schema_next.sql").read_text()}),
+    ):
         yield
-    finally:
-        for table, _ in tables:
-            table.pop(NEXT, None)

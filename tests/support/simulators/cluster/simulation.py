@@ -27,7 +27,6 @@ from grampus.consensus.peers import link as peer_link
 from grampus.consensus.raft.log_retention import LogRetention
 from grampus.domain.cluster.member import Member
 from grampus.ledger.keys import keyspace
-from grampus.ledger.versions import FIRST
 from grampus.rpc import server as rpc_server
 from grampus.server.maintenance import ledger_audit
 from tests.support.simulators.cluster import next_version
@@ -49,9 +48,6 @@ from tests.support.simulators.world.world import World
 #: Virtual seconds within which the cluster must recover after the last fault.
 RECOVERY_TIMEOUT_S = 90.0
 MODULE = "tests.support.simulators.cluster.simulation"
-#: Seeds up to this one begin with the first apply version, which takes a third of the time. Half of
-#: them are upgraded midway.
-LAST_CHEAP_SEED = 100
 #: In one seed of this many, a cut link looks like a busy peer.
 PROXY_SEED_INTERVAL = 7
 NAMES = "abcdefghijklmnopqrstuvwxyz"
@@ -104,7 +100,7 @@ def choose_settings(world: World) -> Settings:
         audit_interval=rng.choice([1.0, 4.0, 20.0]),
         compaction_interval=3.0,
         upgrade=rng.random() < 0.5,
-        initial_version=FIRST if world.seed <= LAST_CHEAP_SEED else initial_version(world.seed),
+        initial_version=initial_version(world.seed),
     )
 
 

@@ -23,7 +23,6 @@ from grampus.domain.datasets.latest import LATEST
 from grampus.domain.datasets.versions import Content
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Retry, Shell, Task, Workflow
-from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.datasets.commands import RestoreDataset
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
@@ -65,8 +64,6 @@ class DatasetInvariants(NodeInvariants):
 
     def on_applied(self, ledger: Ledger, new_events: list[object]) -> None:
         super().on_applied(ledger, new_events)
-        if ledger.apply_version < DATASET_VERSION:
-            return
         for name, version, base, run, task, attempt, restored, *rest in ledger.database.query(
             _VERSIONS
         ):

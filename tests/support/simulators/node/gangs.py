@@ -37,7 +37,7 @@ class GangInvariants(NodeInvariants):
 
     def on_applied(self, ledger: Ledger, new_events: list[object]) -> None:
         super().on_applied(ledger, new_events)
-        if ledger.apply_version < BOOKING_VERSION or not new_events:
+        if not new_events:
             return
         db, self._graphs = ledger.database, self._graphs or GraphCache()
         gangs: dict[tuple[str, int, int, int], list[tuple[str, int, str, int]]] = {}
@@ -68,9 +68,6 @@ class Gangs(WorkerFleet):
         self.disk.program_version = newest()
 
     def _apply(self) -> None:
-        if self.disk.ledger.apply_version < BOOKING_VERSION:
-            self.world.call_after(1.0, self._apply)
-            return
         rng = self.world.rng
         tasks = tuple(
             Task(

@@ -7,13 +7,12 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from grampus.ledger.apply_versions import DEADLINE_VERSION, SERVICE_VERSION, WORK_VERSION
 from grampus.ledger.keys.queries import KeyQueries
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
-from grampus.ledger.versions import FIRST
+from grampus.ledger.versions import OLDEST_APPLIED
 from grampus.scheduler.core.retiring import Retirements
 from grampus.scheduler.core.traffic import TrafficCounts
 from grampus.scheduler.deadline_driver import DeadlineDriver
@@ -90,24 +89,21 @@ def make_leadership(
 
     def make_services() -> list[LeaderService]:
         services: list[LeaderService] = [ScheduleDriver(proposer, reads, clock)]
-        if log.program_version > FIRST:
+        if log.program_version > OLDEST_APPLIED:
             services.append(VersionUpgrade(log, world, version, lambda: log.program_version))
-        if log.program_version >= SERVICE_VERSION:
-            services.append(ServiceUpdateDriver(proposer, reads, clock, TrafficCounts()))
-            services.append(SpreadDriver(proposer, reads, clock))
-            services.append(RetiringDriver(proposer, reads, clock, Retirements(), lambda: ()))
-        if log.program_version >= DEADLINE_VERSION:
-            services.append(DeadlineDriver(proposer, reads, clock))
-        if log.program_version >= WORK_VERSION:
-            services.append(
-                SimWorkDriver(
-                    proposer,
-                    reads,
-                    clock,
-                    queries,
-                    lambda *commands: leadership.propose_reports(*commands),
-                )
+        services.append(ServiceUpdateDriver(proposer, reads, clock, TrafficCounts()))
+        services.append(SpreadDriver(proposer, reads, clock))
+        services.append(RetiringDriver(proposer, reads, clock, Retirements(), lambda: ()))
+        services.append(DeadlineDriver(proposer, reads, clock))
+        services.append(
+            SimWorkDriver(
+                proposer,
+                reads,
+                clock,
+                queries,
+                lambda *commands: leadership.propose_reports(*commands),
             )
+        )
         return services
 
     leadership = Leadership(

@@ -72,7 +72,7 @@ class CallInvariants(NodeInvariants):
 
     def on_applied(self, ledger: Ledger, new_events: list[object]) -> None:
         super().on_applied(ledger, new_events)
-        if ledger.apply_version >= DYNAMIC_VERSION and new_events:
+        if new_events:
             check_histories(ledger.database)
 
     def _check_event(self, event: events.Event) -> None:
@@ -95,9 +95,6 @@ class DynamicRuns(WorkerFleet):
         self.disk.program_version = newest()
 
     def _apply(self) -> None:
-        if self.disk.ledger.apply_version < DYNAMIC_VERSION:
-            self.world.call_after(1.0, self._apply)
-            return
         action, after_kill = Python("m:f"), Retry(max=5, on_exit=(137,))
         tasks = (
             Task("w", action, dynamic="driver", slots=0, max_lost=100, retry=after_kill),

@@ -13,7 +13,6 @@ from typing import IO
 from grampus.datasets.index import read_index
 from grampus.datasets.restore import read_file
 from grampus.domain.workflow import DatasetWrite, Retry, Shell, Task, Workflow
-from grampus.ledger.apply_versions import PARTITION_VERSION
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
 from grampus.ledger.runs.dataset_rows import latest_key
@@ -47,8 +46,6 @@ class PartitionInvariants(NodeInvariants):
 
     def on_applied(self, ledger: Ledger, new_events: list[object]) -> None:
         super().on_applied(ledger, new_events)
-        if ledger.apply_version < PARTITION_VERSION:
-            return
         db = ledger.database
         for index, name in enumerate(DATASETS.values()):
             live = db.query("SELECT run FROM attempt WHERE task = ? AND ended IS NULL", (index,))

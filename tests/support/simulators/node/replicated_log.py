@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from grampus.consensus.interfaces import Listener, Stopped
 from grampus.errors import NoQuorum, NotLeader, OutcomeUnknown, Overloaded
 from grampus.ledger.ledger import Ledger
-from grampus.ledger.versions import FIRST
+from grampus.ledger.versions import OLDEST_APPLIED
 from tests.support.simulators.node.invariants.node import NodeInvariants
 from tests.support.simulators.world.world import ProcessLoop, World
 
@@ -33,7 +33,7 @@ class Disk:
         self.term = 0
         self.ledger = Ledger(None)
         #: The newest apply version that the installed program supports.
-        self.program_version = FIRST
+        self.program_version = OLDEST_APPLIED
 
     def crash(self, power: bool) -> None:
         """Removes a random number of the last entries that may be lost. A power cut also sets the

@@ -14,9 +14,7 @@ import random
 import sys
 from pathlib import Path
 
-from grampus.ledger.runs.apply.handlers import HANDLERS
-from grampus.ledger.runs.commands import DeclareLost, PauseRun, RetryRun
-from grampus.ledger.versions import FIRST, newest
+from grampus.ledger.versions import newest
 from tests.support.simulators.node.invariants.deadlines import check_deadlines
 from tests.support.simulators.node.invariants.node import (
     NodeInvariants,
@@ -46,7 +44,7 @@ FAULT_KINDS = (
     "overload", "depose", "clock", "clock-at-start", "away",
 )  # fmt: skip
 _DAY = 86_400_000
-#: Share of the nodes with the first apply version that are upgraded. The others keep it.
+#: Share of the nodes with the oldest apply version that are upgraded. The others keep it.
 UPGRADE_SHARE = 0.3
 #: Errors of the wall clock in ms. None is between a few minutes and a day, because after a boot
 #: nothing reveals a clock that is less than a day ahead.
@@ -153,15 +151,9 @@ class SimNode:
         rng = random.Random(f"plan {world.seed}")
         self.user.schedules = rng.random() < 0.5
         kinds = ["apply", "submit", "submit", "submit", "cancel", "delete", "pause-workflow"]
-        known = HANDLERS[FIRST]
         if self.user.schedules:
             kinds += ["pause-schedule", "apply"]
-        if PauseRun in known:
-            kinds += ["pause", "resume"]
-        if RetryRun in known:
-            kinds += ["retry"]
-        if DeclareLost in known:
-            kinds += ["declare-lost"]
+        kinds += ["pause", "resume", "retry", "declare-lost"]
         world.message_fault_rate = rng.choice([0.0, 0.0, 0.05, 0.3])
         at = 0.5
         for _ in range(rng.randint(4, 30)):

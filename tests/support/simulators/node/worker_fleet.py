@@ -74,7 +74,6 @@ class WorkerFleet:
         self.world = World(seed)
         self.invariants = self.make_invariants(self.world)
         self.disk = Disk(self.world, self.invariants)
-        # With the first version, leases do not grow, and no late success counts.
         self.disk.program_version = initial_version(seed)
         self.election = Election(self.disk)
         self.folder = folder

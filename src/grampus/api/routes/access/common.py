@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from fastapi import Request
 
 from grampus.api.dependencies import AppState
-from grampus.api.problems import unknown_name
-from grampus.api.requests.version_support import explain_mismatch, propose_newer
+from grampus.api.problems import unknown_name, unwrap_answer
+from grampus.api.requests.version_support import explain_mismatch
 from grampus.api.schemas.access import GrantAnswer
 from grampus.domain.access.people import Person
 from grampus.domain.access.roles import EVERYTHING, Grant, Role
@@ -35,7 +35,7 @@ async def require_support(state: AppState) -> AccessTable:
 
 async def change(state: AppState, command: AccessCommand) -> AccessTable:
     """Proposes a command, and returns a table that contains its effect."""
-    await propose_newer(state.backend, command, _needs)
+    unwrap_answer(await state.backend.propose(command))
     await state.backend.barrier()
     return await state.access.table()
 

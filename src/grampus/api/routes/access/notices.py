@@ -11,7 +11,6 @@ from grampus.domain.access.roles import Grant, Role
 from grampus.domain.definition.workflow_pattern import best_pattern
 from grampus.errors import VersionMismatch
 from grampus.ledger.access.queries import workers_on_machine
-from grampus.ledger.apply_versions import ISOLATION_VERSION
 from grampus.ledger.isolation.queries import read_isolation
 from grampus.ledger.notes.queries import find_note
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -53,15 +52,14 @@ async def first_user_notices(backend: Backend, has_tls: bool) -> list[str]:
         "The Workbench moves to a port of its own (API port + 9, setting `workbench`). Notes"
         " outside home/ and shared/ need a grant that fits their top folder.",
     ]
-    if await backend.reads.query(RunQueries.has_version, ISOLATION_VERSION):
-        notices.append(
-            "Workers isolate teams: each gets an empty home and its own /tmp, and can't use sudo or"
-            " change the worker's Python. To open a path such as ~/.aws, use the setting"
-            " team_paths. A lock in /tmp no longer keeps out jobs outside the team, such as cron's."
-            " To opt out: grampus cluster isolation off"
-        )
-        if earlier := list((await backend.reads.query(read_isolation)).trusted):
-            notices.append(_without_team(earlier, "on"))
+    notices.append(
+        "Workers isolate teams: each gets an empty home and its own /tmp, and can't use sudo or"
+        " change the worker's Python. To open a path such as ~/.aws, use the setting"
+        " team_paths. A lock in /tmp no longer keeps out jobs outside the team, such as cron's."
+        " To opt out: grampus cluster isolation off"
+    )
+    if earlier := list((await backend.reads.query(read_isolation)).trusted):
+        notices.append(_without_team(earlier, "on"))
     items = await backend.reads.query(list_items)
     if shared := [item.name for item in items if item.scope == "*"]:
         notices.append(

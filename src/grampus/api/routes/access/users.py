@@ -36,8 +36,6 @@ from grampus.domain.access.roles import Grant, Role
 from grampus.domain.access.table import AccessTable
 from grampus.ledger.access.commands import AddPerson, DisablePerson, GrantRole, RevokeRole
 from grampus.ledger.access.owners import list_owned
-from grampus.ledger.apply_versions import OWNER_VERSION
-from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.system.allowance import ITEM, spend
 
 router = new_router("/api/v1", wait_until_current, tags=["users"])
@@ -156,8 +154,6 @@ async def get_user(state: TheState, name: Name) -> UserAnswer:
 async def disable_user(state: TheState, name: Name) -> UserAnswer:
     before = await user_answer(state, await state.access.table(), name)
     after = await _set_disabled(state, name, True)
-    if not await state.backend.reads.query(RunQueries.has_version, OWNER_VERSION):
-        return after
     ended = [each for each in before.owned if each.kind in ("job", "invitation")]
     # A cancelled job stays active until its worker has stopped it.
     left = [each for each in after.owned if each.kind != "job"]

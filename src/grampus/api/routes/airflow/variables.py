@@ -36,8 +36,6 @@ from grampus.errors import (
     VaultLocked,
 )
 from grampus.ledger.access.queries import has_users
-from grampus.ledger.apply_versions import AIRFLOW_VERSION
-from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.vault.queries import list_items, sealed_items
 
 router = new_router("/api/v1", wait_until_current, tags=["secrets"])
@@ -95,8 +93,6 @@ async def store_item(
     if_revision: int | None = None,
 ) -> bool:
     """Returns True if the item is new. One that was marked as secret stays so."""
-    if not await backend.reads.query(RunQueries.has_version, AIRFLOW_VERSION):
-        raise Refused("variables need the newest Grampus on every server")
     try:
         value = stored_value(kind, name, value)
     except UsageError as error:

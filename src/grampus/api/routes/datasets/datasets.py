@@ -21,11 +21,10 @@ from grampus.api.datasets.room import require_dataset_room
 from grampus.api.datasets.undone import describe_undone
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.notes.note_room import full_disk_refused
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.resumed_bodies import read_resumable
-from grampus.api.requests.version_support import propose_newer, require_version
 from grampus.api.responses import local_text
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.rights.uploads import TheUploads
@@ -56,7 +55,7 @@ from grampus.datasets.index import MAX_PACK_BYTES, Index
 from grampus.domain.access.roles import Role
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.datasets.expiry import describe_early_expiry
-from grampus.domain.datasets.formats import FIRST_FORMAT
+from grampus.domain.datasets.formats import NEWEST_FORMAT
 from grampus.domain.datasets.partition_names import MAX_NAME_BYTES, normal_selector, why_invalid
 from grampus.domain.datasets.records import RECORDS_FILE, describe_no_records, is_records
 from grampus.domain.datasets.versions import (
@@ -72,7 +71,6 @@ from grampus.domain.validation.workflow import NAME
 from grampus.domain.workbench import is_interpreter
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import content_hash, is_name
-from grampus.ledger.apply_versions import COMPRESSION_VERSION, DATASET_VERSION
 from grampus.ledger.datasets import queries
 from grampus.ledger.datasets.commands import (
     DeleteDataset,
@@ -87,7 +85,6 @@ from grampus.ledger.datasets.commands import (
 from grampus.ledger.datasets.early_expiry import has_expired_early
 from grampus.ledger.datasets.queries import DatasetView, StoredVersion, VersionView
 from grampus.ledger.links.queries import find_repair_starts
-from grampus.ledger.runs.dataset_formats import choose_format
 from grampus.ledger.runs.queries.queries import RunQueries
 
 router = new_router("/api/v1/datasets", wait_until_current, tags=["datasets"])
@@ -115,10 +112,6 @@ Selector = Annotated[
 _PARTITIONED_ROOT = b"\x91\x03"
 BYTES = {RAW: {"schema": {"type": "string", "format": "binary"}}}
 CHANGES = responses(*WRITES, "not-found", "conflict", "version-mismatch")
-
-
-def _newer(version: int) -> str:
-    return "datasets need a newer version"
 
 
 def read_selector(text: str | None) -> tuple[str, ...]:
@@ -182,13 +175,12 @@ async def find_version(
     )
 
 
-async def require_writable(backend: Backend, name: str) -> None:
+def require_writable(name: str) -> None:
     if not is_name(name):
         text = "not a valid name of a dataset"
         if is_records(name):
             text = "only its service writes records"
         raise InvalidInput([Problem(text, field="name", found=repr(name), allowed=NAME)])
-    await require_version(backend, DATASET_VERSION, "a dataset")
 
 
 async def propose_version(
@@ -197,7 +189,7 @@ async def propose_version(
     visible: Visible | None = None,
 ) -> AddedDatasetVersion:
     """With `visible`, the answer says how to repair the outdated readers."""
-    answer = await propose_newer(backend, command, _newer)
+    answer = unwrap_answer(await backend.propose(command))
     assert isinstance(answer, tuple | list)
     trial = await backend.reads.query(queries.read_trial, command.sender)
     added = AddedDatasetVersion(
@@ -244,7 +236,7 @@ async def get_dataset(
 async def delete_dataset(
     backend: TheBackend, name: Name, sender: TheSender, author: TheAuthor
 ) -> None:
-    await propose_newer(backend, DeleteDataset(backend.clock.now(), name, sender), _newer)
+    unwrap_answer(await backend.propose(DeleteDataset(backend.clock.now(), name, sender)))
 
 
 @router.get(
@@ -329,7 +321,7 @@ async def record_read(
         command = RecordDatasetRead(
             backend.clock.now(), sender, name, found.line, found.view.version
         )
-        await propose_newer(backend, command, _newer)
+        unwrap_answer(await backend.propose(command))
 
 
 @router.post(
@@ -349,13 +341,11 @@ async def add_version(
     key: RequestKey = "",
 ) -> AddedDatasetVersion:
     backend = uploads.backend
-    await require_writable(backend, name)
+    require_writable(name)
     content = Content(asked.hash, _decode_root(asked.root), asked.size, asked.files)
     # This can be slow, and the check below only protects released parts for a minute.
     before = await _read_latest_index(backend, name, sender)
     index = await read_uploaded_index(uploads, name, sender, content)
-    if index.format > FIRST_FORMAT:
-        await require_version(backend, COMPRESSION_VERSION, f"a dataset in format {index.format}")
     change = Change(name, content, pack_hashes(index.blobs), min(asked.added, content.size))
     files = None if before is None else _count_changes(before, index)
     was_short = await backend.reads.query(has_expired_early, name)
@@ -427,11 +417,10 @@ async def restore_version(
 async def find_missing(
     uploads: TheUploads, name: Name, sender: TheSender, asked: Annotated[DatasetParts, json_body()]
 ) -> MissingDatasetParts:
-    await require_writable(uploads.backend, name)
+    require_writable(name)
     stored = await usable_sizes(uploads, name, sender, asked.hashes)
-    is_active = await uploads.backend.reads.query(RunQueries.has_version, COMPRESSION_VERSION)
     missing = [hash for hash in asked.hashes if hash not in stored]
-    return MissingDatasetParts(missing=missing, format=choose_format(is_active))
+    return MissingDatasetParts(missing=missing, format=NEWEST_FORMAT)
 
 
 @router.put(

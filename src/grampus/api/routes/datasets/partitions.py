@@ -10,10 +10,9 @@ from fastapi import Header, Query, Request, Response
 from grampus.api.datasets.room import require_dataset_room
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.notes.note_room import full_disk_refused
-from grampus.api.problems import HttpProblem, responses
+from grampus.api.problems import HttpProblem, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body, read_body
-from grampus.api.requests.version_support import propose_newer, require_version
 from grampus.api.rights.rights import TheRights
 from grampus.api.rights.uploads import TheUploads
 from grampus.api.router import may_be_heavy
@@ -47,7 +46,6 @@ from grampus.domain.datasets.partitions import (
 )
 from grampus.errors import Refused
 from grampus.ids import content_hash
-from grampus.ledger.apply_versions import PARTITION_VERSION
 from grampus.ledger.datasets.commands import (
     DeletePartitions,
     PutPartitions,
@@ -179,11 +177,10 @@ async def stage_partitions(
     from grampus.api.datasets.partitions import check_uploaded
 
     backend, stage = uploads.backend, _stage_of(key)
-    await require_writable(backend, name)
-    await require_version(backend, PARTITION_VERSION, "a partition")
+    require_writable(name)
     for piece in in_pieces(await check_uploaded(uploads, name, sender, asked)):
         command = StagePartitions(backend.clock.now(), name, stage, piece)
-        await propose_newer(backend, command, lambda _: "partitions need a newer version")
+        unwrap_answer(await backend.propose(command))
 
 
 @router.post(
@@ -202,7 +199,7 @@ async def put_partitions(
     asked: Annotated[PutPartitionsRequest, json_body()],
     key: UploadKey = "",
 ) -> AddedDatasetVersion:
-    await require_writable(backend, name)
+    require_writable(name)
     was_short = await backend.reads.query(has_expired_early, name)
     command = PutPartitions(
         backend.clock.now(),

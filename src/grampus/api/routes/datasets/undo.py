@@ -6,10 +6,9 @@ from typing import Annotated
 
 from grampus.api.datasets.undone import describe_undone
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer, require_version
 from grampus.api.rights.rights import TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.datasets.senders import TheSender
@@ -19,7 +18,6 @@ from grampus.datasets.index import write_index
 from grampus.domain.datasets.versions import Content
 from grampus.errors import Refused
 from grampus.ids import content_hash
-from grampus.ledger.apply_versions import UNDO_VERSION
 from grampus.ledger.datasets.commands import UndoWrites
 from grampus.ledger.datasets.undo_plan import find_obstacle, plan_undo
 
@@ -44,7 +42,6 @@ async def undo_writes(
     asked: Annotated[DatasetUndoRequest, json_body()],
 ) -> DatasetUndo:
     run = await find_run(backend, rights, id)
-    await require_version(backend, UNDO_VERSION, "undoing a run")
     reversals = await backend.reads.query(plan_undo, run)
     for each in reversals:
         rights.require(each.name)
@@ -54,6 +51,6 @@ async def undo_writes(
         root, _ = write_index([], {}, b"", None)
         empty = Content(content_hash(root), root, 0, 0)
         command = UndoWrites(backend.clock.now(), run, tuple(reversals), empty, author, sender)
-        await propose_newer(backend, command, lambda _: "undoing a run needs a newer version")
+        unwrap_answer(await backend.propose(command))
     undone = await describe_undone(backend, reversals, rights.visible, is_done=not asked.dry_run)
     return DatasetUndo(run=run, datasets=list(map(DatasetReversal.of, reversals)), **dict(undone))

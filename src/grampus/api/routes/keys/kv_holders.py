@@ -11,7 +11,6 @@ from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router
 from grampus.api.problems import responses
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import require_version
 from grampus.api.rights.keys import check_end, check_read, may_read, may_use_sessions_of
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.router import may_be_heavy
@@ -34,7 +33,6 @@ from grampus.cluster.locks import place_key, queue_prefix
 from grampus.domain.cluster.key_names import MEMBERS
 from grampus.errors import NotFound, Refused
 from grampus.ledger.access.session_owners import read_owner
-from grampus.ledger.apply_versions import HOLDER_VERSION
 from grampus.ledger.keys import holders
 from grampus.ledger.keys.commands import Compare, DeleteOp
 from grampus.ledger.keys.holders import Claim, LockView
@@ -137,7 +135,6 @@ async def break_lock(
     backend: TheBackend, rights: TheRights, asked: Annotated[BreakLockRequest, json_body()]
 ) -> None:
     holder = (await _find_lock(backend, rights, asked.name)).holder
-    await require_version(backend, HOLDER_VERSION, "breaking a lock safely")
     if holder.created != asked.token:
         raise Refused(
             f"the holder of lock {asked.name} has token {holder.created}, not {asked.token}:"

@@ -20,7 +20,6 @@ from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests import paging
 from grampus.api.requests.author import author_name
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer, require_version
 from grampus.api.reruns.dataset_notes import backfill_notes, find_written, undone_notes
 from grampus.api.reruns.dependent_backfills import (
     check_dependents,
@@ -71,7 +70,6 @@ from grampus.domain.workflow import Schedule, Wait, Workflow
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import run_id
 from grampus.ledger.access.queries import has_users
-from grampus.ledger.apply_versions import LINK_VERSION, RERUN_VERSION
 from grampus.ledger.backfills.apply import MAX_TICKS
 from grampus.ledger.backfills.commands import (
     StartBackfill,
@@ -101,7 +99,6 @@ router = new_router("/api/v1", wait_until_current, tags=["schedules"])
 _ID_OR_LAST = re.compile(r"(bf-[a-z2-7]{1,12}|last)\Z")
 #: Maximum number of failed ticks in the answer to `GET /backfills/ID`.
 MAX_FAILURES = 20
-_NEWER = "backfills need a newer version"
 Body = Annotated[BackfillRequest, json_body()]
 
 
@@ -161,7 +158,6 @@ async def _read_request(
         raise InvalidInput([Problem("is required, except with `only: outdated`", field="first")])
     followed: list[Schedule] = []
     if schedule is not None and schedule.after:
-        await require_version(backend, LINK_VERSION, "a backfill of a schedule with `after`")
         followed = await backend.reads.query(read_followed, definition, body.workflow)
     if schedule is None or not (is_planned(schedule) or followed):
         why = "it has no schedule" if schedule is None else "its schedule has none"
@@ -172,7 +168,6 @@ async def _read_request(
     if body.reverse:
         _check_reverse(definition)
     if body.is_repair:
-        await require_version(backend, RERUN_VERSION, "a backfill of selected tasks")
         _check_repair(definition, body)
     elif body.dependents or body.without_run != "stop":
         field = "dependents" if body.dependents else "without_run"
@@ -342,8 +337,7 @@ async def start_backfill(backend: TheBackend, rights: TheRights, body: Body) -> 
         return _started(id, [], created=False)  # Its dates may be current by now.
     else:
         command = await repair_outdated(backend, rights, body, id)
-    needs = f"reverse {_NEWER}" if body.reverse else _NEWER
-    answer = await propose_newer(backend, command, lambda known: needs)
+    answer = unwrap_answer(await backend.propose(command))
     id, created = msgspec.convert(answer, tuple[str, bool])
     return _started(id, warnings, created=created)
 

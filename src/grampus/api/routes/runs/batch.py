@@ -228,7 +228,7 @@ def _read_kept_window(
     queries: RunQueries, workflow: Workflow, sources: list[TickSource], tick: str
 ) -> Window | None:
     """Returns None if the definition alone decides, or if `prepare` is going to refuse the tick."""
-    if not keeps_windows(queries, workflow):
+    if not keeps_windows(workflow):
         return None
     try:
         return read_tick_window(queries, workflow, read_window_of(workflow, sources, tick))

@@ -9,7 +9,6 @@ from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import require_version
 from grampus.api.reruns.dataset_notes import Written, backfill_notes, find_written
 from grampus.api.reruns.done_elsewhere import plan_done_elsewhere
 from grampus.api.reruns.latest_readers import describe_latest_readers
@@ -30,7 +29,6 @@ from grampus.domain.schedules.schedule_names import (
 from grampus.domain.schedules.tick_range import read_range
 from grampus.domain.workflow import Task
 from grampus.errors import InvalidInput, Problem, Refused
-from grampus.ledger.apply_versions import DATE_VERSION, LINK_VERSION, LOOK_AHEAD_VERSION
 from grampus.ledger.dependents.commands import RepairOutdated
 from grampus.ledger.links.queries import is_filled
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -48,7 +46,6 @@ async def _read_wanted(
 ) -> tuple[WorkflowView, Wanted]:
     name = workflow_of(body.workflow)
     rights.require_visible("workflow", name)
-    await require_version(backend, LINK_VERSION, "finding outdated dates")
     if not await backend.reads.query(is_filled):
         raise Refused(
             "the cluster was just upgraded, and is still working out which runs depend on each"
@@ -70,8 +67,6 @@ async def _plan(
     if given := [name for name in _NOT_FOR_OUTDATED if getattr(body, name)]:
         raise InvalidInput([Problem(text, field=name) for name in given])
     view, wanted = await _read_wanted(backend, rights, body)
-    if body.look_ahead:
-        await require_version(backend, LOOK_AHEAD_VERSION, "a repair that looks ahead")
     plan = await plan_outdated(
         backend, wanted, rights.visible, looks_ahead=body.look_ahead, since=body.since
     )
@@ -134,7 +129,6 @@ async def accept_outdated(
     view, wanted = await _read_wanted(backend, rights, body)
     now = backend.clock.now()
     if body.only == "missing":
-        await require_version(backend, DATE_VERSION, "marking dates as done elsewhere")
         preview, accepted = await backend.reads.query(plan_done_elsewhere, view, body, now)
         for each in () if body.dry_run else await backend.propose(*accepted):
             unwrap_answer([each])

@@ -9,7 +9,6 @@ from grampus.api.definitions.admission import admit
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
-from grampus.api.requests.version_support import require_version
 from grampus.api.reruns.dataset_notes import find_written, rerun_notes
 from grampus.api.reruns.dependent_backfills import (
     check_dependents,
@@ -27,7 +26,6 @@ from grampus.api.routes.runs.starts import find_source, find_taken, window_and_p
 from grampus.api.schemas.runs.reruns import RerunPlanAnswer, RerunPlanRequest, RerunStepAnswer
 from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, NotFound, Problem
-from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import RunView
 
@@ -53,7 +51,6 @@ async def plan_rerun(
     rights.require_visible("workflow", body.workflow)
     if body.like is not None and await find_taken(backend, rights.visible, [body.like]):
         raise NotFound(f"there is no run {body.like}")
-    await require_version(backend, RERUN_VERSION, "the plan of a rerun")
     source = await find_source(backend, body, body.workflow)
     if source is None or not body.reuses:
         raise InvalidInput([Problem("is needed, with `from` or `unfinished`", field="like")])

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Callable
 from typing import Annotated, Any, Literal
 
 from fastapi import Depends, Header, Path, Query, Response
@@ -20,7 +19,6 @@ from grampus.api.requests.author import author_name
 from grampus.api.requests.ledger_tag import NOT_MODIFIED, TheTag
 from grampus.api.requests.run_filter import PARAM_DOC, TheFilter
 from grampus.api.requests.task_waits import TheTaskWait
-from grampus.api.requests.version_support import propose_newer
 from grampus.api.reruns.outdated_views import describe_run
 from grampus.api.responses import respond, run_answers, task_answer, task_columns
 from grampus.api.rights.rights import TheRights
@@ -35,7 +33,6 @@ from grampus.domain.run import RunState
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import is_run_id
 from grampus.ledger.access.queries import read_starters
-from grampus.ledger.apply_versions import FLOW_VERSION
 from grampus.ledger.datasets.queries import has_drafts, read_trial, read_uses
 from grampus.ledger.datasets.writers import has_undone_writes
 from grampus.ledger.isolation.queries import team_of_run
@@ -95,11 +92,6 @@ async def _require_own(backend: TheBackend, rights: TheRights, run: str) -> None
     is_own = user in starters if user else not starters
     if not is_own:
         raise Refused(f"`last` is run {run}, which you didn't start: name a run by its ID")
-
-
-def needs_flows(what: str) -> Callable[[int], str]:
-    """Returns the text of `propose_newer` for something that came with flows."""
-    return lambda known: f"{what} needs apply version {FLOW_VERSION}"
 
 
 TheRun = Annotated[str, Depends(find_run)]
@@ -257,7 +249,7 @@ async def cancel_run(
 ) -> RunStateAnswer:
     at = backend.clock.now()
     command = EndCleanup(at, run, author_name()) if now else CancelRun(at, run, author_name())
-    answer = await propose_newer(backend, command, needs_flows("to end tasks that clean up"))
+    answer = unwrap_answer(await backend.propose(command))
     return RunStateAnswer(id=run, state=RunState(str(answer)))
 
 

@@ -21,22 +21,20 @@ from grampus.api.definitions.secrets import with_param_passwords
 from grampus.api.dependencies import TheState, new_router, wait_until_current
 from grampus.api.directory import Directory
 from grampus.api.offloading.offload import offload_for
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.dag_runs import with_claim, without_inherited_id
 from grampus.api.requests.runs_by_hand import check_run_by_hand, may_write
-from grampus.api.requests.version_support import propose_newer, require_version
 from grampus.api.reruns.dependent_backfills import (
     with_dependents_of_run,
 )
 from grampus.api.reruns.preview import check_plan
 from grampus.api.responses import respond
 from grampus.api.rights.rights import Rights, TheRights
-from grampus.api.routes.runs.runs import needs_flows, no_workflow, not_published
+from grampus.api.routes.runs.runs import no_workflow, not_published
 from grampus.api.schemas.runs.runs import RunAccepted, RunRequest, StartRequest, TrialRequest
 from grampus.domain.access.visible import Visible
 from grampus.domain.cache.entries import FRESH
-from grampus.domain.flow.reused_results import changed_params, used_params
 from grampus.domain.params import resolve_params, without_defaults
 from grampus.domain.schedules.window import (
     Window,
@@ -49,13 +47,10 @@ from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import KEY_LIMIT, content_hash, run_id, run_id_of_key
 from grampus.ledger.airflow.commands import StartDagRun
-from grampus.ledger.apply_versions import FLOW_VERSION, RERUN_VERSION, WINDOW_VERSION
 from grampus.ledger.dependents.commands import WithDependents
 from grampus.ledger.proposer import AnyCommand
-from grampus.ledger.runs.apply.parts import reused_tasks
 from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.runs.flow_commands import SubmitPart
-from grampus.ledger.runs.graph_cache import make_graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import find_window
 from grampus.ledger.runs.queries.work.arguments import passed_names
@@ -167,7 +162,7 @@ async def submission(
         command = SubmitPart(
             **msgspec.structs.asdict(command),
             source=source.id,
-            task=await selection_text(backend, body),
+            task=body.selection.text(),
         )
         if body.dependents:
             cause = with_window(command, window)
@@ -178,20 +173,11 @@ async def submission(
         )
     is_own = window == own_window(workflow.definition, window.end)
     if is_own and window.end != at and window.start is not None:
-        is_own = not await backend.reads.query(keeps_windows, workflow.definition)
+        is_own = not keeps_windows(workflow.definition)
     like = None if source is None else source.params
-    if is_own or not await backend.reads.query(RunQueries.has_version, WINDOW_VERSION):
+    if is_own:
         return with_claim(workflow.definition, command, like)
     return with_claim(workflow.definition, with_window(command, window), like)
-
-
-async def selection_text(backend: Backend, body: StartRequest | TrialRequest) -> str:
-    """Returns the selection for the ledger. Older ledgers only take the name of one task."""
-    if await backend.reads.query(RunQueries.has_version, RERUN_VERSION):
-        return body.selection.text()
-    if body.selection.unfinished or {",", "/"} & set(body.first or ""):
-        await require_version(backend, RERUN_VERSION, "this rerun")
-    return body.first or ""
 
 
 async def window_and_params(
@@ -202,8 +188,6 @@ async def window_and_params(
     at: int,
 ) -> tuple[Window, dict[str, Any]]:
     """Returns the tick and the params of a new run. `source` is the run in `like`."""
-    if source is not None and body.reuses and workflow.tasks[0].airflow:
-        await require_version(backend, RERUN_VERSION, "continuing an Airflow DAG in a new run")
     earlier = None if source is None else await backend.reads.query(find_window, source.id)
     if earlier is not None and body.reuses:
         window = earlier
@@ -238,31 +222,7 @@ async def window_and_params(
                 kept = without_inherited_id(kept)
             given = {name: value for name, value in kept.items() if name in known} | given
         params = await asyncio.to_thread(resolve_params, declared, given, scope)
-    if source is not None and body.reuses and not body.keep_results:
-        await backend.reads.query(_check_reuse, source, workflow, body.first or "", params)
     return window, params
-
-
-def _check_reuse(
-    queries: RunQueries, source: RunView, workflow: Workflow, first: str, params: dict[str, Any]
-) -> None:
-    """Raises Refused if a run from `first` on would reuse a result made with other params."""
-    if queries.has_version(RERUN_VERSION):
-        return  # The planner checks that.
-    changed = changed_params(source.params, params)
-    before = queries.graph(source.workflow, source.version)
-    graph = make_graph(workflow)
-    if not changed or before is None or first not in graph.index:
-        return
-    if not queries.has_version(FLOW_VERSION):
-        return  # The proposal is refused, with advice on upgrading.
-    for task in reused_tasks(queries.database, source.id, before, graph, first):
-        if used := used_params(task, changed):
-            raise Refused(
-                f"{task.name} uses {', '.join(used)}, which had a different value in run"
-                f" {source.id}, so its result doesn't fit the new run. To run all tasks, leave out"
-                " --from. To reuse the result anyway, pass --keep-results"
-            )
 
 
 async def _chosen_params(backend: Backend, run: RunView, window: Window) -> dict[str, Any]:
@@ -342,10 +302,8 @@ async def start_run(
         id = str(run_id(backend.entropy(8)))
     if command is None and body.reuses:  # The plan of a rerun grows with its tasks.
         command = await offload_for(request, partial(submission, backend, id, body, rights))
-    answer = await propose_newer(
-        backend,
-        command or await submission(backend, id, body, rights),
-        needs_flows("a run from a task on"),
+    answer = unwrap_answer(
+        await backend.propose(command or await submission(backend, id, body, rights))
     )
     return respond(
         RunAccepted(id=id, created=answer == "created"), 202, {"Location": f"/api/v1/runs/{id}"}

@@ -21,7 +21,6 @@ from grampus.api.dependencies import (
 from grampus.api.lineage_recording import note_read
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.preferences import wait_for_end
-from grampus.api.requests.version_support import require_version
 from grampus.api.rights.reasons import hide_other_runs
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.routes.runs.files import sign_archive
@@ -68,7 +67,6 @@ async def _plan(
         Query(description="`spreadsheet` is CSV with a byte order mark, and without formulas."),
     ] = "csv",
 ) -> _Export:
-    await require_version(backend, EXPORT_VERSION, "downloading a table")
     output = await backend.reads.query(RunQueries.output, run, task)
     maker = await backend.reads.query(find_maker, run, task)
     if output is None or maker is None:

@@ -9,11 +9,10 @@ import msgspec
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import author_name
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer
-from grampus.api.routes.runs.runs import TaskName, TheRun, needs_flows
+from grampus.api.routes.runs.runs import TaskName, TheRun
 from grampus.api.schemas.runs.tasks import TaskSetRequest, TaskStateAnswer
 from grampus.domain.run import INLINE_LIMIT, TaskState, Value
 from grampus.errors import InvalidInput, Problem
@@ -35,7 +34,7 @@ router = new_router("/api/v1", wait_until_current, tags=["runs"])
 )
 async def cancel_task(backend: TheBackend, run: TheRun, task: TaskName) -> TaskStateAnswer:
     command = CancelTask(backend.clock.now(), run, task, author_name())
-    answer = await propose_newer(backend, command, needs_flows("to cancel a task"))
+    answer = unwrap_answer(await backend.propose(command))
     return TaskStateAnswer(task=task, state=TaskState(str(answer)))
 
 
@@ -58,7 +57,7 @@ async def set_task(
             raise InvalidInput([Problem(text, field="value")])
         output = await _store_value(backend, msgspec.json.encode(body.value))
     command = SetTask(backend.clock.now(), run, task, TaskState(body.state), output, author_name())
-    answer = await propose_newer(backend, command, needs_flows("to set a task"))
+    answer = unwrap_answer(await backend.propose(command))
     return TaskStateAnswer(task=task, state=TaskState(str(answer)))
 
 

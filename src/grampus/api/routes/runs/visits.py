@@ -40,7 +40,6 @@ from grampus.domain.service import WORKBENCH
 from grampus.domain.workbench import is_interpreter
 from grampus.errors import Forbidden, NotFound, Refused, UsageError
 from grampus.ledger.access.scopes import read_scope
-from grampus.ledger.apply_versions import VISIT_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import AttemptView, TaskView
 from grampus.ledger.services.queries.interpreters import read_interpreter
@@ -57,8 +56,6 @@ async def _admit(backend: Backend, rights: Rights, run: str) -> str:
     """Raises unless the caller may enter the run's tasks. Returns the pattern on which they have to
     stay an author; "" if they have to stay an admin."""
     query, caller = backend.reads.query, rights.caller
-    if await query(RunQueries.apply_version) < VISIT_VERSION:
-        raise Refused("you can enter tasks once every server has the newest Grampus")
     if (view := await query(RunQueries.run, run)) is None:
         raise NotFound(f"there is no run {run}")
     if view.workflow == WORKBENCH or is_interpreter(view.workflow):

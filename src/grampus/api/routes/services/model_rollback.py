@@ -7,9 +7,8 @@ from typing import Annotated
 import msgspec
 
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.problems import WRITES, HttpProblem, responses
+from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer
 from grampus.api.rights.rights import TheRights
 from grampus.api.routes.services.models import Alias, Name, TheActor, actor_name, visible_users
 from grampus.api.schemas.services.models import ModelRollbackRequest, ModelRolledBack
@@ -38,7 +37,7 @@ async def roll_back_alias(
         backend.clock.now(), name, alias, body.version, body.if_version, actor_name(actor)
     )
     try:
-        answer = await propose_newer(backend, command, lambda known: "this rolls an alias back")
+        answer = unwrap_answer(await backend.propose(command))
     except ConditionFailed as error:
         raise HttpProblem("precondition-failed", str(error)) from error
     before, version = msgspec.convert(answer, tuple[int, int])

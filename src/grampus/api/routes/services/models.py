@@ -19,12 +19,17 @@ from grampus.api.backend import Backend
 from grampus.api.datasets.records import read_whole
 from grampus.api.dependencies import TheBackend, TheState, new_router, wait_until_current
 from grampus.api.lineage_recording import note_version_read, trace_new_versions
-from grampus.api.problems import WRITES, HttpProblem, convert_msgspec_error, responses
+from grampus.api.problems import (
+    WRITES,
+    HttpProblem,
+    convert_msgspec_error,
+    responses,
+    unwrap_answer,
+)
 from grampus.api.requests import paging
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.ledger_tag import NOT_MODIFIED, TheTag
-from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond
 from grampus.api.rights.rights import TheRights
 from grampus.api.rights.uploads import TheUploads, Uploads
@@ -58,8 +63,7 @@ from grampus.domain.model_warning import find_warning
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.service import describe_rejection
 from grampus.domain.validation.model import check_alias, check_manifest, check_model_name
-from grampus.errors import ConditionFailed, InvalidInput, NotFound, Problem, VersionMismatch
-from grampus.ledger.apply_versions import FINDINGS_VERSION
+from grampus.errors import ConditionFailed, InvalidInput, NotFound, Problem
 from grampus.ledger.holdouts.queries import read_holdout_note
 from grampus.ledger.models.commands import (
     AddModelVersion,
@@ -80,7 +84,6 @@ from grampus.ledger.models.queries import (
     read_model,
     read_version,
 )
-from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.queries.rollbacks import read_alias_targets, read_rejections
 from grampus.ledger.services.queries.services import list_model_users
 from grampus.ledger.services.queries.views import ModelUserView
@@ -197,7 +200,7 @@ async def _propose(backend: Backend, command: ModelCommand) -> object:
     """Proposes a command and returns its answer. Raises HttpProblem when an alias names another
     version than the client expects."""
     try:
-        return await propose_newer(backend, command, lambda known: "models need a newer version")
+        return unwrap_answer(await backend.propose(command))
     except ConditionFailed as error:
         raise HttpProblem("precondition-failed", str(error)) from error
 
@@ -343,25 +346,17 @@ async def add_version(
         manifest = await describe_kept_model(backend, kept, body.from_run.path, scratch)
     else:
         raise InvalidInput([Problem("is required", field="manifest")])
-    if manifest.format in model.NEW_FORMATS and not await backend.reads.query(
-        RunQueries.has_version, model.NEW_FORMATS_VERSION
-    ):
-        raise VersionMismatch(
-            f"models of the format {manifest.format} need the newest Grampus on every server"
-        )
     if body.manifest and (missing := await _missing(backend, uploads, manifest.blobs)):
         text = f"{len(missing)} parts of files are not stored: PUT them to /api/v1/model-files"
         raise HttpProblem("missing-files", text, more={"missing": missing})
     if strict or manifest.strict:
-        can_be_strict = await backend.reads.query(RunQueries.has_version, model.STRICT_VERSION)
-        manifest = manifest.with_strict(can_be_strict)
+        manifest = manifest.with_strict()
         if problems := check_manifest(manifest):
             raise InvalidInput(problems)
     content = manifest.content()
     hash = manifest_hash(content)
     await backend.blobs.put(hash, _one(content))
-    can_score = await backend.reads.query(RunQueries.has_version, FINDINGS_VERSION)
-    kind = AddVersionWithHoldout if manifest.holdout and can_score else AddModelVersion
+    kind = AddVersionWithHoldout if manifest.holdout else AddModelVersion
     command = kind(
         at=backend.clock.now(), model=name, manifest=hash, format=manifest.format,
         files=len(manifest.own_files), size=manifest.size,

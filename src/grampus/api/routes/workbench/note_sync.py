@@ -103,7 +103,6 @@ async def get_changes(
     await backend.barrier()
     found = await visible_changes(notes, path, cursor)
     if found is None:
-        await note_room.require_sync(backend)
         raise VersionMismatch("the cluster has just been upgraded: try again")
     return Response(msgspec.json.encode(found), media_type="application/json")
 
@@ -126,7 +125,6 @@ async def change_notes(
     uploads: TheUploads,
     body: Annotated[NoteEditsRequest, json_body()],
 ) -> Response:
-    await note_room.require_sync(backend)
     checked = [(edit, _check_path(notes, edit)) for edit in body.items]
     saved = [edit.hash for edit, no in checked if edit.action == "save" and edit.hash and not no]
     sizes = await backend.blobs.sizes(await _usable(notes, uploads, saved))
@@ -237,7 +235,6 @@ async def fetch_files(
 
 async def _sizes(notes: NoteAccess, hashes: list[str]) -> dict[str, int]:
     """Returns the sizes of those blobs that are versions of notes which the caller may read."""
-    await note_room.require_sync(notes.backend)
     sizes = await offload(notes.backend, notes.readable_sizes, hashes, reads=True)
     if len(sizes) < len(set(hashes)):
         # This server can be behind the one that has listed them.
@@ -286,7 +283,6 @@ async def has_file(notes: TheNotes, uploads: TheUploads, hash: Hash) -> Response
     openapi_extra={"requestBody": {"required": True, "content": {RAW: _BINARY}}},
 )
 async def put_file(backend: TheBackend, uploads: TheUploads, hash: Hash, request: Request) -> None:
-    await note_room.require_sync(backend)
     declared = request.headers.get("content-length", "")
     size = int(declared) if declared.isdecimal() else FILE_LIMIT
     if size <= FILE_LIMIT:
@@ -306,7 +302,6 @@ async def put_file(backend: TheBackend, uploads: TheUploads, hash: Hash, request
     openapi_extra={"requestBody": {"required": True, "content": {MSGPACK: _BINARY}}},
 )
 async def put_files(backend: TheBackend, uploads: TheUploads, request: Request) -> None:
-    await note_room.require_sync(backend)
     # MessagePack adds up to five bytes to the array and to each file.
     limit = MAX_BATCH_BYTES + 5 * (MAX_BATCH + 1)
     body = b"".join([piece async for piece in read_body(request, limit)])

@@ -26,10 +26,9 @@ from grampus.api.notes.note_conditions import (
     read_delete_condition,
 )
 from grampus.api.notes.note_uploads import PIECE_LIMIT, receive_note, receive_piece
-from grampus.api.problems import WRITES, HttpProblem, responses
+from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.author import AUTHOR_HEADER, TakesAuthor
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond
 from grampus.api.routes.runs.runs import RAW
 from grampus.api.schemas.base import time_text
@@ -128,7 +127,7 @@ async def propose(backend: Backend, command: NoteCommand) -> object:
     """Proposes a command and returns its answer. Raises HttpProblem when the client has not seen
     the newest save of the note. Its text names the author of that save."""
     try:
-        return await propose_newer(backend, command, lambda known: "notes need a newer version")
+        return unwrap_answer(await backend.propose(command))
     except ConditionFailed as error:
         assert isinstance(command, SaveNote | DeleteNote | RestoreNote)
         raise await _changed(backend, command) from error

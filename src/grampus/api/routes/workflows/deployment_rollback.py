@@ -15,7 +15,6 @@ from grampus.api.deployments.plans import Plan, describe_other
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import require_version
 from grampus.api.rights.uploads import TheUploads, Uploads
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.workflows.deployments import propose_deployment
@@ -29,7 +28,6 @@ from grampus.domain.definition.origin import Checkout
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.workflow import Workflow
 from grampus.errors import Refused
-from grampus.ledger.apply_versions import SOURCE_HISTORY_VERSION
 from grampus.ledger.deployments.commands import Deployment, Published
 from grampus.ledger.deployments.history import Earlier, EarlierMember, read_earlier
 from grampus.ledger.packages.changes import describe_package_changes
@@ -59,7 +57,6 @@ async def roll_back_deployment(
     name: Annotated[str, Path(description="Name of the project.", max_length=64)],
     asked: Annotated[DeploymentRollbackRequest, json_body()],
 ) -> DeploymentRollbackAnswer:
-    await require_version(backend, SOURCE_HISTORY_VERSION, "rolling back a deployment")
     await backend.barrier()
     caller, earlier = uploads.rights.caller, await backend.reads.query(read_earlier, name)
     if earlier is None or not earlier.members:

@@ -30,7 +30,6 @@ from grampus.api.problems import (
 )
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import JSON_LIMIT, decode_body, json_body_doc, read_json
-from grampus.api.requests.version_support import require_version
 from grampus.api.responses import respond
 from grampus.api.rights.rights import TheRights
 from grampus.api.rights.uploads import TheUploads, Uploads
@@ -56,12 +55,10 @@ from grampus.domain.definition.origin import Checkout
 from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, NotFound, Overloaded, Problem, Refused
 from grampus.ledger.alerts.commands import AddAlertRule, AddLabeledAlertRule
-from grampus.ledger.apply_versions import ANCESTRY_VERSION, DEPLOYMENT_VERSION, RATE_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.deployments.commands import Deployment, Outcome, deploy_commands
 from grampus.ledger.deployments.queries import read_source
 from grampus.ledger.pools.commands import SetPool
-from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.system.allowance import allowing
 
 router = new_router("/api/v1", wait_until_current, tags=["workflows"])
@@ -131,7 +128,7 @@ async def get_source(
     return SourceAnswer.of(
         view,
         members=[SourceMember.of(each) for each in view.members],
-        takes_ancestors=await backend.reads.query(RunQueries.has_version, ANCESTRY_VERSION),
+        takes_ancestors=True,
     )
 
 
@@ -141,13 +138,7 @@ async def _deploy(
     items, asked = _read(data)
     if asked.source is None and not dry_run:
         raise InvalidInput([Problem("a deployment needs the name of its project", field="source")])
-    await require_version(backend, DEPLOYMENT_VERSION, "deploying a project")
-    if asked.ancestors is not None:
-        await require_version(backend, ANCESTRY_VERSION, "a deployment with `ancestors`")
-    if asked.whole:
-        await require_version(backend, ANCESTRY_VERSION, "a deployment with `whole`")
-    if rates := {each.name: each.rate for each in asked.pools if each.rate}:
-        await require_version(backend, RATE_VERSION, "a pool with a rate")
+    rates = {each.name: each.rate for each in asked.pools if each.rate}
     problems, caller, at = Problems(), uploads.rights.caller, backend.clock.now()
     workflows, members = await read_members(backend, uploads, items, author, problems)
     if not members:

@@ -8,10 +8,9 @@ from fastapi import Depends, Path, Response
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import author_name
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond
 from grampus.api.rights.rights import TheRights
 from grampus.api.router import may_be_heavy
@@ -40,7 +39,6 @@ from grampus.errors import (
     Problem,
 )
 from grampus.ids import is_name
-from grampus.ledger.apply_versions import TOPIC_VERSION
 from grampus.ledger.topics.commands import DeleteHook, PutHook, PutHook2
 from grampus.ledger.topics.queries import HookView, list_hooks, read_hook, schedules_of_topic
 from grampus.ledger.vault.commands import DeleteItem
@@ -49,12 +47,6 @@ router = new_router("/api/v1", tags=["schedules"])
 
 Name = Annotated[str, Path(description="Name of the hook.", max_length=64, examples=["orders"])]
 _CURRENT = [Depends(wait_until_current)]
-
-
-def _newer(version: int) -> str:
-    if version >= TOPIC_VERSION:
-        return "signatures of Stripe and Slack need a newer version"
-    return "webhooks and published events need a newer version"
 
 
 @router.get(
@@ -116,7 +108,7 @@ async def put_hook(
         command = PutHook2(now, name, asked.scheme, stored, secret, author_name())
     else:
         command = PutHook(now, name, asked.scheme, stored, secret, author_name())
-    is_new = await propose_newer(backend, command, _newer)
+    is_new = unwrap_answer(await backend.propose(command))
     # A secret that was made for another scheme cannot be the one that the sender has.
     is_awaited = asked.scheme in SENDER_SECRETS and not asked.secret
     if before is not None and (
@@ -174,6 +166,6 @@ async def _find(backend: Backend, name: str) -> HookView:
 )
 async def delete_hook(backend: TheBackend, name: Name) -> None:
     hook = await backend.reads.query(read_hook, name)
-    await propose_newer(backend, DeleteHook(backend.clock.now(), name, author_name()), _newer)
+    unwrap_answer(await backend.propose(DeleteHook(backend.clock.now(), name, author_name())))
     if hook is not None:
         await _delete_own_secret(backend, hook)

@@ -8,9 +8,8 @@ from fastapi import Query
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
-from grampus.api.requests.version_support import propose_newer
 from grampus.api.routes.workflows.schedules import Name, find_schedule
 from grampus.api.schemas.workflows.schedules import NewerEvent, SettledEvents
 from grampus.errors import NotFound
@@ -61,7 +60,7 @@ async def _settle(
     first, count = kept.first, 0
     while True:
         command = SettleEvents(backend.clock.now(), name, first, kept.last, discards, by)
-        answer = await propose_newer(backend, command, lambda _: "replays need a newer version")
+        answer = unwrap_answer(await backend.propose(command))
         events = cast("list[int]", answer)
         count += len(events)
         if len(events) < MAX_SETTLED:

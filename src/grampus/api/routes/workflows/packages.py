@@ -6,7 +6,6 @@ from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
-from grampus.api.requests.version_support import require_version
 from grampus.api.rights.rights import TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import TheRun, no_workflow
@@ -19,7 +18,6 @@ from grampus.api.schemas.workflows.packages import (
     PinnedPackage,
 )
 from grampus.errors import NotFound
-from grampus.ledger.apply_versions import PACKAGE_VERSION
 from grampus.ledger.packages.commands import RefreshPackages
 from grampus.ledger.packages.queries import ResolutionView, list_resolutions, newest_version
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -35,7 +33,6 @@ router = new_router("/api/v1", wait_until_current, tags=["workflows"])
 )
 @may_be_heavy
 async def get_packages(backend: TheBackend, rights: TheRights, name: Name) -> PackagesAnswer:
-    await require_version(backend, PACKAGE_VERSION, "pinning packages")
     version = await backend.reads.query(newest_version, name, rights.visible)
     if version is None:
         raise no_workflow(name, None)
@@ -50,7 +47,6 @@ async def get_packages(backend: TheBackend, rights: TheRights, name: Name) -> Pa
 )
 @may_be_heavy
 async def get_run_packages(backend: TheBackend, run: TheRun) -> PackagesAnswer:
-    await require_version(backend, PACKAGE_VERSION, "pinning packages")
     view = await backend.reads.query(RunQueries.run, run)
     if view is None:
         raise NotFound(f"there is no run {run}")
@@ -67,7 +63,6 @@ async def get_run_packages(backend: TheBackend, run: TheRun) -> PackagesAnswer:
 async def refresh_packages(
     backend: TheBackend, name: Name, author: TheAuthor
 ) -> PackageRefreshAnswer:
-    await require_version(backend, PACKAGE_VERSION, "pinning packages")
     command = RefreshPackages(backend.clock.now(), name, author)
     restarted = unwrap_answer(await backend.propose(command))
     return PackageRefreshAnswer(workflow=name, restarted=bool(restarted))

@@ -11,12 +11,10 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import author_name
 from grampus.api.requests.pauses import Until, read_end
-from grampus.api.requests.version_support import require_version
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.schemas.workflows.schedules import ProjectPaused
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.errors import Forbidden, NotFound
-from grampus.ledger.apply_versions import PAUSE_END_VERSION
 from grampus.ledger.pauses.commands import PauseProject
 from grampus.ledger.pauses.queries import schedules_of_project
 
@@ -53,7 +51,6 @@ async def resume_project(backend: TheBackend, rights: TheRights, name: Name) -> 
 async def _set_paused(
     backend: Backend, rights: Rights, project: str, until: int | None, *, paused: bool
 ) -> ProjectPaused:
-    await require_version(backend, PAUSE_END_VERSION, "pausing a project")
     await backend.barrier()
     names = await backend.reads.query(schedules_of_project, project)
     workflows = set(map(workflow_of, names))

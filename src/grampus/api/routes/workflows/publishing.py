@@ -42,7 +42,6 @@ from grampus.api.requests.bodies import (
     json_body_doc,
     read_json,
 )
-from grampus.api.requests.version_support import require_version
 from grampus.api.responses import respond
 from grampus.api.rights.uploads import TheUploads, Uploads
 from grampus.api.router import offload_response
@@ -56,7 +55,6 @@ from grampus.domain.required_version import required_apply_version
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.workflow import Workflow
 from grampus.errors import MAX_PROBLEMS, InvalidInput, Overloaded, Problem
-from grampus.ledger.apply_versions import PUBLISHING_VERSION
 from grampus.ledger.publishing.commands import Member, publish_commands
 from grampus.ledger.runs.commands import Refusal, apply_workflow_command
 from grampus.ledger.services.apply import MAX_REPLICAS
@@ -134,7 +132,6 @@ async def apply_workflows(uploads: TheUploads, author: TheAuthor, request: Reque
 
 async def _publish(uploads: Uploads, author: str, request: Request, data: bytes) -> Response:
     backend, batch = uploads.backend, _read_batch(data)
-    await require_version(backend, PUBLISHING_VERSION, "publishing several definitions at once")
     problems = Problems()
     workflows, members = await read_members(backend, uploads, batch.items, author, problems)
     if not (batch.dry_run or problems.found):

@@ -11,9 +11,8 @@ from grampus.api.definitions.admission import check_rights, packed_for_log
 from grampus.api.definitions.file_changes import record_file_changes
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer
 from grampus.api.rights.rights import TheRights
 from grampus.api.rights.uploads import TheUploads
 from grampus.api.router import may_be_heavy
@@ -68,7 +67,7 @@ async def roll_back(
     await record_file_changes(backend, [workflow])
     member = apply_workflow_command(at, name, required_apply_version(workflow), packed)
     command = RollBackWorkflow(at, name, view.version, member)
-    answer = await propose_newer(backend, command, lambda _: "rollbacks need a newer version")
+    answer = unwrap_answer(await backend.propose(command))
     version, created = msgspec.convert(answer, tuple[int, bool])
     source = await backend.reads.query(source_of, name)
     deployment = f"the next deployment of {source}" if source else "applying its file again"
@@ -100,4 +99,4 @@ async def record_origin(
     await find_version(backend, rights, name, version)
     checkout = Checkout(**asked.checkout.model_dump())
     command = RecordOrigin(backend.clock.now(), name, version, asked.file, checkout)
-    await propose_newer(backend, command, lambda _: "origins need a newer version")
+    unwrap_answer(await backend.propose(command))

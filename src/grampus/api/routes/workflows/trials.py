@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import logging
+from functools import partial
 from typing import Annotated, Any
 
 import msgspec
@@ -17,7 +18,7 @@ from grampus.api.definitions.admission import Purpose, admit
 from grampus.api.definitions.file_changes import record_file_changes
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.notes.note_access import check_named_notes
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
 from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond
@@ -28,7 +29,6 @@ from grampus.api.routes.runs.starts import (
     chosen_id,
     find_source,
     find_taken,
-    selection_text,
     window_and_params,
 )
 from grampus.api.schemas.checkout import CheckoutRequest
@@ -36,11 +36,10 @@ from grampus.api.schemas.runs.runs import RunAccepted, TrialRequest
 from grampus.domain.access.roles import Role
 from grampus.domain.cache.entries import FRESH
 from grampus.domain.definition.origin import Checkout
-from grampus.domain.required_version import required_apply_version
+from grampus.domain.required_version import describe_new_features, required_apply_version
 from grampus.domain.workflow import Workflow
 from grampus.errors import GrampusError, NotFound
 from grampus.ids import content_hash, run_id
-from grampus.ledger.apply_versions import BOUND_CALL_VERSION, EDIT_LOOP_VERSION
 from grampus.ledger.deployments.commands import RecordOrigin
 from grampus.ledger.deployments.queries import list_tried_without_origin
 from grampus.ledger.publishing.commands import TrialGroup, trial_commands
@@ -105,13 +104,9 @@ async def start_trial(
         priority=body.priority,
         tick=window.end,
     )
-    needs = "a trial needs apply version 2"
     if source is not None and body.reuses:
         fields = msgspec.structs.asdict(command)
-        command = SubmitTrialPart(
-            **fields, source=source.id, task=await selection_text(backend, body)
-        )
-        needs = f"a trial that starts from a task needs apply version {EDIT_LOOP_VERSION}"
+        command = SubmitTrialPart(**fields, source=source.id, task=body.selection.text())
     if body.callees:
         purpose: Purpose = "publish" if workflow.is_job else "try"
         answer = await _submit_with_callees(
@@ -119,7 +114,7 @@ async def start_trial(
         )
     else:
         await record_file_changes(backend, [workflow], is_trial=True)
-        answer = await propose_newer(backend, command, lambda known: needs)
+        answer = await propose_newer(backend, command, partial(describe_new_features, workflow))
     if body.checkouts:
         await _record_origins(backend, id, body.checkouts)
     return respond(
@@ -168,7 +163,6 @@ async def _submit_with_callees(
             StoreCallee(trial.at, trial.run, workflow.name, needs, packed, b"{}", "", 0, trial.tick)
         )
     await record_file_changes(backend, workflows, is_trial=True)
-    text = f"a trial that calls workflows needs apply version {BOUND_CALL_VERSION}"
     for command in trial_commands(backend.entropy(8).hex(), TrialGroup(trial, tuple(callees))):
-        answer = await propose_newer(backend, command, lambda known: text)
+        answer = unwrap_answer(await backend.propose(command))
     return answer

@@ -14,7 +14,6 @@ from grampus.domain.run import ATTEMPT_RANK, FINAL_ATTEMPT, AttemptState, RunSta
 from grampus.domain.training.booking import Booking
 from grampus.domain.training.gangs import declared_lease
 from grampus.domain.workflow import Task
-from grampus.ledger.apply_versions import CLEAR_REASON_VERSION, LEASE_VERSION
 from grampus.ledger.runs.airflow_rows import read_ending
 from grampus.ledger.runs.airflow_waits import current_task, pool_claims, read_wait
 from grampus.ledger.runs.apply import endpoints
@@ -58,9 +57,7 @@ from grampus.ledger.runs.retries import least_delay, longest_wait, may_retry, re
 #: Maximum number of attempts that are assigned to a worker, as a multiple of its slots. Attempts
 #: without a free slot wait at the worker in order, so that they start without another round trip.
 #: This limit is a rule of `apply`; the scheduler assigns fewer, except for very short attempts.
-SLOT_OVERCOMMIT = 8
-#: The same from apply version 8 on, in which attempts can take less than a millisecond.
-SLOT_OVERCOMMIT_8 = 32
+SLOT_OVERCOMMIT = 32
 #: Final state of a task in a cancelled run, if its attempt ended by itself before the cancellation.
 _STATE_WITHOUT_CANCEL = {
     AttemptState.FAILED: TaskState.FAILED,
@@ -178,7 +175,7 @@ def check_worker(tx: RunTransaction, command: StartAttempts, graph: Graph) -> Ro
         refusal := endpoints.check_room(tx, command.session, worker, endpoint_count)
     ):
         return refusal
-    free = slots * (SLOT_OVERCOMMIT_8 if tx.version >= 8 else SLOT_OVERCOMMIT) - busy
+    free = slots * SLOT_OVERCOMMIT - busy
     if needed > free:
         return Refusal("no-slot", f"{worker} has room for {free} slots, {needed} are needed")
     return Room(worker, n, bool(leased), needed)
@@ -256,7 +253,7 @@ def start_attempt(
         pools=UNSET if is_member else claims or UNSET,
         datasets=graph.datasets_of(index) or UNSET,
         booking=booking,
-        grows=(tx.version >= LEASE_VERSION and lease != KEEP and has_growing_lease(task)) or UNSET,
+        grows=(lease != KEEP and has_growing_lease(task)) or UNSET,
         depth=driver_depth(tx.db, graph, command.run, index) or UNSET,
     )  # fmt: skip
     tx.db.execute(
@@ -285,10 +282,9 @@ def report_attempt(tx: RunTransaction, command: ReportAttempt, cause: str = "") 
         return "stale"
     run, index, attempt, state, slots, started, worker = live
     state = AttemptState[state]
-    is_late = (
-        command.state == AttemptState.SUCCEEDED
-        and state in (AttemptState.LOST, AttemptState.CANCELLED)
-        and tx.version >= LEASE_VERSION
+    is_late = command.state == AttemptState.SUCCEEDED and state in (
+        AttemptState.LOST,
+        AttemptState.CANCELLED,
     )
     if not is_late and ATTEMPT_RANK[command.state] <= ATTEMPT_RANK[state]:
         return "done" if state == command.state or command.state not in FINAL_ATTEMPT else "stale"
@@ -379,7 +375,7 @@ def _finish(
     )  # fmt: skip
     value = command.output
     if state != AttemptState.SUCCEEDED and value is not None and value.encoding == "json":
-        is_kept = graph.is_airflow or keeps_partial(tx, graph, index)
+        is_kept = graph.is_airflow or keeps_partial(graph, index)
         if (is_kept or keeps_exception(tx, row.id, graph, index)) and not is_member:
             store_partial(tx, row.id, index, value)
     for claim in pool_claims(tx.db, graph, row.id, index):
@@ -502,14 +498,12 @@ def _try_again_or_fail(
     )
     again = lost <= task.max_lost
     if charged:
-        again = failures <= task.retry.max and may_retry(task.retry, command, tx.version)
+        again = failures <= task.retry.max and may_retry(task.retry, command)
     if graph.is_airflow and read_ending(tx.db, row.id, index, attempt).state == "failed_for_good":
         again = False
     if again and charged and not stopping:
         salt = zlib.crc32(f"{row.id}/{index}/{attempt}".encode())
-        due = at + max(
-            retry_delay(task.retry, failures, salt), least_delay(task, command, tx.version)
-        )
+        due = at + max(retry_delay(task.retry, failures, salt), least_delay(task, command))
         make_ready(
             tx, at, row, graph, index, TaskState.RUNNING, attempt=attempt + 1, due=due,
             state=TaskState.RETRYING,
@@ -535,9 +529,7 @@ def _try_again_or_fail(
             first = "too many elements failed" if halted else _what_stopped(tx, row, graph)
             if graph.is_dynamic:
                 first = "the call was cancelled"
-            # Both are reasons, so the first one stands in brackets.
-            is_clear = tx.version >= CLEAR_REASON_VERSION
-            why = f"not tried again ({first})" if is_clear else f"not tried again: {first}"
+            why = f"not tried again ({first})"
             reason = ": ".join(filter(None, (why, reason)))
         end_task(tx, at, row, graph, (index, TaskState.RUNNING, final), reason, ended_at)
 

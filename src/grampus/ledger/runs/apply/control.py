@@ -17,11 +17,6 @@ from grampus.domain.flow.elements import task_index
 from grampus.domain.reruns.plan import describe_cancelled
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
-from grampus.ledger.apply_versions import (
-    FLOW_VERSION,
-    LATER_RUN_VERSION,
-    RERUN_VERSION,
-)
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.calls.rewinding import rewind
 from grampus.ledger.runs.apply.datasets.handing_on import forget_left, order_earlier_run
@@ -31,7 +26,6 @@ from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND
 from grampus.ledger.runs.apply.maps import forget_elements
 from grampus.ledger.runs.apply.progress import check_queue, finish_run_if_done, start_run
 from grampus.ledger.runs.apply.reruns.mapped_groups import forget_dependent_elements
-from grampus.ledger.runs.apply.reruns.old_rounds import plan_old_round
 from grampus.ledger.runs.apply.reruns.rounds import plan_round
 from grampus.ledger.runs.apply.rows.booking_rows import reset_restarts
 from grampus.ledger.runs.apply.rows.held_rows import end_hold_of, restart_timeout
@@ -115,15 +109,12 @@ def retry_run(
     if row is None:
         return _not_found(command.run)
     graph = tx.graph(row.workflow, row.version)
-    if refusal := _may_run_again(tx, row, command.task):
+    if refusal := _may_run_again(row, command.task):
         return refusal
     if not owned and (refusal := _refuse_part_of_atomic(tx, row.id, graph)):
         return refusal
     deleted = None if trial else _check_not_deleted(tx, row)
-    if tx.version >= RERUN_VERSION:
-        planned = deleted or plan_round(tx, row, graph, command.task)
-    else:
-        planned = plan_old_round(tx, command, row, graph, deleted)
+    planned = deleted or plan_round(tx, row, graph, command.task)
     if isinstance(planned, Refusal):
         return planned
     reset, renewed, elements, cut, children, keeps_drafts = planned
@@ -132,7 +123,7 @@ def retry_run(
         waiting = waiting._replace(refusal="", cancel_oldest=False)
     if waiting.refusal:
         return Refusal("conflict", waiting.refusal)
-    if tx.version >= LATER_RUN_VERSION and (warning := describe_later_run(tx.db, row.id)):
+    if warning := describe_later_run(tx.db, row.id):
         add_warning(tx, row.id, warning, counts=False)
     number = _begin_round(tx, command, row, reset, waiting.reason)
     record_retry(tx, row.id, command.by, owned)
@@ -172,19 +163,14 @@ def retry_run(
 
 def planned_tick(tx: RunTransaction, run: str) -> int | None:
     """Returns the planned tick to which a run belongs, or None."""
-    if tx.version < FLOW_VERSION:
-        return None
     tick: int | None = tx.db.value("SELECT tick FROM run_tick WHERE run = ?", (run,))
     return tick
 
 
-def _may_run_again(tx: RunTransaction, row: RunRow, selected: str) -> Refusal | None:
+def _may_run_again(row: RunRow, selected: str) -> Refusal | None:
     """Returns why a new round is refused, or None if it is possible."""
     if row.state == RunState.CANCELLED:
-        text = f"run {row.id} was cancelled, and is not run again: start a new run"
-        if tx.version >= RERUN_VERSION:
-            text = describe_cancelled(row.id, selected)
-        return Refusal("conflict", text)
+        return Refusal("conflict", describe_cancelled(row.id, selected))
     if row.state not in FINAL_RUN:
         return Refusal("conflict", f"run {row.id} is {row.state}: only a finished run is retried")
     return None
@@ -238,11 +224,10 @@ def _reset_tasks(
         "DELETE FROM output WHERE run = ? AND task = ?", [(run, index) for index in reset]
     )
     delete_partials(tx, run, sorted(graph.cleaned.intersection(reset)))
-    if tx.version >= FLOW_VERSION:
-        tx.db.execute(
-            "UPDATE task_run SET mark = '' WHERE run = ? AND state = 'WAITING' AND mark != ''",
-            (run,),
-        )
+    tx.db.execute(
+        "UPDATE task_run SET mark = '' WHERE run = ? AND state = 'WAITING' AND mark != ''",
+        (run,),
+    )
     for index in reset:
         tx.emit(TaskReset, at=at, run=run, task=graph.tasks[index].name, index=index)
 
@@ -261,8 +246,6 @@ def _leave_sub_runs(tx: RunTransaction, run: str, left: list[int]) -> None:
 
 def _set_by_hand(tx: RunTransaction, run: str) -> list[int]:
     """Returns the tasks whose states users have set, and marks that the run has applied them."""
-    if tx.version < FLOW_VERSION:
-        return []
     rows = tx.db.query(
         "UPDATE task_run SET mark = ? WHERE run = ? AND mark IN (?, ?) RETURNING idx",
         (BY_HAND, run, BY_HAND, BY_EDIT),

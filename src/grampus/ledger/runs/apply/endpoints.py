@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from grampus.domain.model_obstacles import UNSERVABLE
 from grampus.domain.run import AttemptState, RunState, TaskState
-from grampus.ledger.apply_versions import UNSERVABLE_VERSION
 from grampus.ledger.runs.apply.progress import fail_downstream, finish_run_if_done
 from grampus.ledger.runs.apply.rows.booking_rows import delete_outcomes
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, finish_tasks, make_ready
@@ -142,7 +141,7 @@ def end_endpoint(
 
 def _is_unservable(tx: RunTransaction, command: ReportAttempt, row: RunRow) -> bool:
     """The live version has been loaded before, so a worker is to blame if it fails."""
-    if tx.version < UNSERVABLE_VERSION or UNSERVABLE not in command.exception:
+    if UNSERVABLE not in command.exception:
         return False
     sql = "SELECT live < ? FROM service WHERE name = ?"
     return bool(tx.db.value(sql, (row.version, row.workflow)))

@@ -7,7 +7,6 @@ from collections.abc import Collection
 from grampus.domain.flow.elements import task_index
 from grampus.domain.graph import references_of
 from grampus.domain.run import EXPIRED_FILES
-from grampus.ledger.apply_versions import LARGE_VALUE_VERSION
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
@@ -42,7 +41,7 @@ def refuse_expired(
 ) -> Refusal | None:
     """The tasks `again` of `graph` are to run with the other results of `run`. Of the tasks that
     `elements` belong to, only those elements run."""
-    if tx.version < LARGE_VALUE_VERSION or graph.is_dynamic:
+    if graph.is_dynamic:
         return None
     row = read_run(tx, run)
     assert row is not None

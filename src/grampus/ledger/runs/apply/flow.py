@@ -14,7 +14,6 @@ from functools import cached_property
 
 from grampus.domain.flow.rules import FINAL, TaskEnd, waits_for_leader
 from grampus.domain.run import RunState, TaskState
-from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.apply.airflow import AirflowJudge, Ruling
 from grampus.ledger.runs.apply.datasets.skips import leave_bases
 from grampus.ledger.runs.apply.mapped_groups import MappedGroups
@@ -120,7 +119,7 @@ class Flow:
             breaks = self._graph.rules.breaks(index, state)
             for down in self._graph.downstream[index]:
                 self._pass_on(index, down, breaks)
-            if self._airflow is not None and self._tx.version >= RERUN_VERSION:
+            if self._airflow is not None:
                 self._end_setup(index)
             fails = breaks and self._graph.rules.decides(index)
             if fails and not self._row.failed and self._row.state != RunState.CANCELLING:
@@ -171,7 +170,7 @@ class Flow:
             if index in self._graph.group_upstream:
                 is_due = self.groups.may_begin(index)
             else:
-                is_due = self._tx.version < RERUN_VERSION or self._is_set_up(index)
+                is_due = self._is_set_up(index)
             if is_due:
                 self._follow(index, self._airflow.judge(index))
             return

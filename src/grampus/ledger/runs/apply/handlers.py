@@ -1,4 +1,4 @@
-"""The handlers of workflows, runs and workers, by apply version. Other subjects wrap and replace
+"""The handlers of workflows, runs and workers. Other subjects wrap and replace
 them: `tests/scenarios/ledger/handlers.txt` shows all that each command does.
 
 A handler first checks everything that could refuse the command, and writes afterwards, so that a
@@ -72,14 +72,14 @@ from grampus.ledger.runs.flow_commands import (
 
 Handler = Callable[[RunTransaction, Any], object]
 
-_VERSION_1: dict[type[Any], Handler] = {
+HANDLERS: dict[type[Any], Handler] = {
     ApplyWorkflow: workflows.apply_workflow,
     PauseWorkflow: workflows.pause_workflow,
     DeleteWorkflow: workflows.delete_workflow,
-    SubmitRun: runs.submit_run,
+    SubmitRun: trials.submit_run,
     CancelRun: runs.cancel_run,
-    DeleteRun: runs.delete_run,
-    Retain: runs.retain,
+    DeleteRun: trials.delete_run,
+    Retain: trials.retain,
     StartAttempts: attempts.start_attempts,
     ReportAttempt: attempts.report_attempt,
     OpenWorkerSession: worker_sessions.open_session,
@@ -90,34 +90,16 @@ _VERSION_1: dict[type[Any], Handler] = {
     DrainWorker: worker_sessions.drain_worker,
     PauseRun: control.pause_run,
     ResumeRun: control.resume_run,
-    RetryRun: control.retry_run,
+    RetryRun: trials.retry_run,
     ExpireRun: control.expire_run,
     DeclareLost: control.declare_lost,
     PlanSchedule: schedules.plan_schedule,
-    FireTick: schedules.fire_tick,
+    FireTick: trials.fire_tick,
     SkipTicks: schedules.skip_ticks,
     PauseSchedule: schedules.pause_schedule,
-}
-
-_VERSION_2: dict[type[Any], Handler] = {
-    **_VERSION_1,
-    ApplyWorkflow: workflows.apply_workflow_2,
-    ApplyWorkflow2: workflows.apply_workflow_2,
+    ApplyWorkflow2: workflows.apply_workflow,
     SubmitTrial: trials.submit_trial,
-    SubmitRun: trials.submit_run,
-    RetryRun: trials.retry_run,
-    DeleteRun: trials.delete_run,
-    Retain: trials.retain,
-    FireTick: trials.fire_tick,
-}
-
-_VERSION_3: dict[type[Any], Handler] = {
-    **_VERSION_2,
     OpenWorkerSession2: worker_sessions.open_session,
-}
-
-_VERSION_5: dict[type[Any], Handler] = {
-    **_VERSION_3,
     EndCleanup: runs.end_cleanup,
     DecideTasks: decisions.decide_tasks,
     AddItems: map_handlers.add_items,
@@ -131,28 +113,6 @@ _VERSION_5: dict[type[Any], Handler] = {
     CancelTask: task_control.cancel_task,
     SetTask: task_control.set_task,
     SubmitPart: parts.submit_part,
-}
-
-_VERSION_8: dict[type[Any], Handler] = {
-    **_VERSION_5,
     GrantLeases: leases.grant_leases,
-}
-_VERSION_13: dict[type[Any], Handler] = {**_VERSION_8, AddSelectors: decisions.add_selectors}
-
-HANDLERS: dict[int, dict[type[Any], Handler]] = {
-    1: _VERSION_1,
-    2: _VERSION_2,
-    3: _VERSION_3,
-    4: _VERSION_3,
-    5: _VERSION_5,
-    6: _VERSION_5,
-    7: _VERSION_5,
-    8: _VERSION_8,
-    9: _VERSION_8,
-    10: _VERSION_8,
-    11: _VERSION_8,
-    12: _VERSION_8,
-    13: _VERSION_13,
-    14: _VERSION_13,
-    15: _VERSION_13,
+    AddSelectors: decisions.add_selectors,
 }

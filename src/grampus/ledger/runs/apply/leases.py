@@ -6,7 +6,6 @@ from grampus.domain.cluster.lease import FENCED, KEEP, MAX_GROWN_LEASE_MS
 from grampus.domain.run import AttemptState
 from grampus.domain.training.gangs import declared_lease
 from grampus.domain.workflow import Task
-from grampus.ledger.apply_versions import LEASE_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import GrantLeases, Refusal, ReportAttempt
 from grampus.ledger.runs.events import LeaseGranted
@@ -39,14 +38,13 @@ def grant_leases(tx: RunTransaction, command: GrantLeases) -> int | Refusal:
 
 
 def record_leadership(tx: RunTransaction, at: int) -> None:
-    if tx.version >= LEASE_VERSION:
-        tx.db.execute("INSERT OR REPLACE INTO meta (key, value) VALUES ('epoch_at', ?)", (at,))
+    tx.db.execute("INSERT OR REPLACE INTO meta (key, value) VALUES ('epoch_at', ?)", (at,))
 
 
 def is_lost_without_leader(tx: RunTransaction, command: ReportAttempt) -> bool:
     """Returns True if the attempt was fenced, and the present leadership began after the last time
     that a server confirmed its worker."""
-    if tx.version < LEASE_VERSION or command.state != AttemptState.LOST:
+    if command.state != AttemptState.LOST:
         return False
     return command.error.startswith(FENCED) and bool(
         tx.db.value(

@@ -81,7 +81,7 @@ def end_look(
         )
         # The last look takes place when the time limit is reached.
         task = graph.task(index)
-        delay = max(next_look(task, command.exception), least_delay(task, command, tx.version))
+        delay = max(next_look(task, command.exception), least_delay(task, command))
         due = min(at + delay, look.due)
         if graph.is_airflow and (wanted := read_ending(tx.db, row.id, index, attempt).due):
             due = min(max(at, wanted), look.due)

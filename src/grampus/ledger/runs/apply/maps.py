@@ -28,7 +28,6 @@ from grampus.domain.flow.elements import (
 )
 from grampus.domain.flow.rules import waits_for_leader
 from grampus.domain.run import TaskState
-from grampus.ledger.apply_versions import PARTIAL_VERSION
 from grampus.ledger.runs.airflow_rows import read_instances
 from grampus.ledger.runs.apply.rows.look_rows import close_looks, open_look
 from grampus.ledger.runs.apply.rows.partial_rows import delete_partials, keeps_partial
@@ -197,7 +196,7 @@ def end_of_map(
     if found.open or (found.cursor < found.total and not found.halted):
         return None
     is_whole = found.done == found.total and found.halted != CANCELLED
-    if not is_whole and not row.hard and keeps_partial(tx, graph, index):
+    if not is_whole and not row.hard and keeps_partial(graph, index):
         open_work(tx, at, row.id, graph.tasks[index].name, index, "partial")
         return None
     return outcome_of_map(tx, at, row, graph, index, found)
@@ -264,7 +263,7 @@ def end_element(
     found = count_end(tx, at, row, graph, index, state, reason, ended_at)
     tolerated = tolerated_rows(graph.tasks[task])
     stops = graph.workflow.on_failure == "stop" and found.failed > tolerated
-    if tx.version >= PARTIAL_VERSION and graph.tasks[task].cleanup is not None:
+    if graph.tasks[task].cleanup is not None:
         stops = False  # What the other elements remove would stay behind.
     if stops and not found.halted:
         write_map(tx, row.id, task, found)

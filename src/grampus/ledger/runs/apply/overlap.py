@@ -10,7 +10,6 @@ from typing import NamedTuple
 
 from grampus.domain.run import RunState
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
-from grampus.ledger.apply_versions import FLOW_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.former_names import names_with_runs, with_workflow
 from grampus.ledger.runs.gate import ALONE_IN_SCHEDULE, ALONE_IN_WORKFLOW
@@ -23,15 +22,13 @@ PUBLISHED = (
 )
 
 
-def overlapping(tx: RunTransaction) -> str:
-    """Returns the SQL condition for the runs that can overlap. Since apply version 2 these are
-    neither trials nor runs of backfills."""
-    return PUBLISHED if tx.version < FLOW_VERSION else f"{PUBLISHED} AND {NOT_BACKFILLED}"
+#: The SQL condition for the runs that can overlap: neither trials nor runs of backfills.
+CAN_OVERLAP = f"{PUBLISHED} AND {NOT_BACKFILLED}"
 
 
 def count_overlapping(tx: RunTransaction, workflow: str, active: int) -> int:
     """Returns how many of the `active` runs of a workflow do not belong to a backfill."""
-    if active == 0 or tx.version < FLOW_VERSION:
+    if active == 0:
         return active
     return active - count_backfill_runs(tx.db, workflow)
 

@@ -10,7 +10,6 @@ from collections import Counter
 from collections.abc import Iterable
 
 from grampus.domain.workflow import PoolClaim, Task
-from grampus.ledger.apply_versions import RATE_VERSION
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
@@ -40,15 +39,13 @@ def release_places(tx: RunTransaction, claim: PoolClaim) -> None:
 
 
 def read_rate(tx: RunTransaction, pool: str) -> str:
-    if tx.version < RATE_VERSION:
-        return ""
     return tx.db.value("SELECT rate FROM pool WHERE name = ?", (pool,)) or ""
 
 
 def record_start(tx: RunTransaction, at: int, run: str, task: Task) -> None:
     """The leader keeps the rates by its steady clock. This tells the next one where to go on."""
     sql = "UPDATE pool SET started = ? WHERE name = ? AND rate != '' RETURNING 1"
-    for claim in task.claims if tx.version >= RATE_VERSION else ():
+    for claim in task.claims:
         if tx.db.query(sql, (at, claim.pool)) and task.batch:  # Its version is older than the rate.
             add_warning(tx, run, f"{task.name}: {describe_batch(claim.pool)}", counts=False)
 

@@ -16,14 +16,6 @@ from grampus.domain.run import RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.schedules.schedule_names import has_groups
 from grampus.domain.workflow import Shell, StartWorkflow, Wait
-from grampus.ledger.apply_versions import (
-    BOUND_CALL_VERSION,
-    DATE_VERSION,
-    FLOW_VERSION,
-    LARGE_VALUE_VERSION,
-    LENDING_VERSION,
-    RELOAD_VERSION,
-)
 from grampus.ledger.runs.apply.airflow import explain_success
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.datasets.publishing import end_atomic_run
@@ -32,7 +24,7 @@ from grampus.ledger.runs.apply.datasets.snapshots import end_snapshots
 from grampus.ledger.runs.apply.failed_dags import pause_if_failing
 from grampus.ledger.runs.apply.flow import BY_RULE, End, Flow
 from grampus.ledger.runs.apply.maps import MapEnd, end_element
-from grampus.ledger.runs.apply.overlap import Overlapping, count_overlapping, overlapping
+from grampus.ledger.runs.apply.overlap import CAN_OVERLAP, Overlapping, count_overlapping
 from grampus.ledger.runs.apply.rows.event_rows import leave_group
 from grampus.ledger.runs.apply.rows.held_rows import end_hold_of, is_held, pause_held
 from grampus.ledger.runs.apply.rows.partial_rows import (
@@ -80,7 +72,7 @@ def start_run(tx: RunTransaction, at: int, row: RunRow, why: str = "") -> bool:
         assert started is not None
         pause_held(tx, at, started)
         return False
-    waiting = None if is_over or tx.version < FLOW_VERSION else _find_waiting(tx, row.id)
+    waiting = None if is_over else _find_waiting(tx, row.id)
     if waiting is None:
         return is_over
     owner = waiting[0]
@@ -214,7 +206,7 @@ def fail_downstream(tx: RunTransaction, at: int, row: RunRow, graph: Graph, inde
 def finish_run_if_done(tx: RunTransaction, at: int, row: RunRow) -> None:
     """Finishes the run if all its tasks have ended, and starts queued runs of the workflow."""
     if _end_if_done(tx, at, row):
-        heir = find_heir(tx.db, row.workflow) if tx.version >= DATE_VERSION else None
+        heir = find_heir(tx.db, row.workflow)
         start_queued_runs(tx, at, heir or row.workflow, f"run {row.id} is over")
     elif row.ruled and tx.graph(row.workflow, row.version).decided:
         start_awaited_runs(tx, at, row.workflow)
@@ -241,7 +233,7 @@ def _end_if_done(tx: RunTransaction, at: int, row: RunRow) -> bool:
         elif row.ruled and row.failed:
             pause_if_failing(tx, at, row)
     graph = tx.graph(row.workflow, row.version)
-    if tx.version >= RELOAD_VERSION and (graph.has_datasets or graph.starts):
+    if graph.has_datasets or graph.starts:
         end_snapshots(tx, row.id)
         if graph.is_dynamic:  # Its function may not have called a writer.
             leave_bases(tx, row.id, graph, range(len(graph.tasks)))
@@ -255,12 +247,10 @@ def end_run(tx: RunTransaction, at: int, row: RunRow, state: RunState, reason: s
     """Sets the final state of a run. If a task of another run waits for it, that task ends, too."""
     set_run_state(tx, row, state, reason=reason, ended=at)
     tx.emit(RunFinished, at=at, run=row.id, state=state, reason=reason)
-    if tx.version < FLOW_VERSION:
-        return
     end_hold_of(tx, row.id)
     if (graph := tx.find_graph(row.workflow, row.version)) and has_groups(graph.workflow):
         leave_group(tx, at, row.id)
-    if state == RunState.SUCCEEDED and tx.version >= LARGE_VALUE_VERSION:
+    if state == RunState.SUCCEEDED:
         _plan_expiry(tx, at, row)
     waiting = _find_waiting(tx, row.id)
     if waiting is None:
@@ -280,10 +270,9 @@ def end_run(tx: RunTransaction, at: int, row: RunRow, state: RunState, reason: s
     else:
         why = f"run {row.id} {_why_not(tx, row, state, reason)}"
     if state != RunState.SUCCEEDED and keeps_exception(tx, owner, graph, index):
-        if tx.version >= BOUND_CALL_VERSION:
-            delete_partials(tx, owner, [index])
+        delete_partials(tx, owner, [index])
         copy_exception(tx, row, owner, index)
-    elif state != RunState.SUCCEEDED and keeps_partial(tx, graph, index):
+    elif state != RunState.SUCCEEDED and keeps_partial(graph, index):
         copy_partial(tx, row, owner, index)
     end_task(tx, at, parent, graph, (index, TaskState.RUNNING, after), why)
 
@@ -352,7 +341,7 @@ def copy_result(tx: RunTransaction, row: RunRow, owner: str, index: int) -> None
         " VALUES (?, ?, ?, ?, ?, ?)",
         (owner, index, *(value or ("json", b"null", None, 4))),
     )
-    if value and value[0] == "pickle" and tx.version >= BOUND_CALL_VERSION:
+    if value and value[0] == "pickle":
         _warn_of_foreign_pickle(tx, row, owner, index)
 
 
@@ -397,7 +386,7 @@ def start_queued_runs(tx: RunTransaction, at: int, workflow: str, why: str) -> N
 def start_awaited_runs(tx: RunTransaction, at: int, workflow: str) -> None:
     """Starts queued runs of planned ticks, the earliest first, in the places of runs that only wait
     for earlier ticks (`queries.lending`)."""
-    while tx.version >= LENDING_VERSION and (found := _find_awaited_run(tx, workflow)):
+    while found := _find_awaited_run(tx, workflow):
         row = read_run(tx, found[0])
         assert row is not None
         start_run(tx, at, row, f"run {found[1]} waits for an earlier tick, and lends it its place")
@@ -424,7 +413,7 @@ def _find_awaited_run(tx: RunTransaction, workflow: str) -> tuple[str, str] | No
     if not lending or (limit is not None and active_runs(db, workflow) - len(lending) >= limit):
         return None
     if alone:
-        others = Overlapping(schedule_of_alone(db, run, alone) or workflow, overlapping(tx))
+        others = Overlapping(schedule_of_alone(db, run, alone) or workflow, CAN_OVERLAP)
         if set(others.select(tx, (*_ACTIVE, RunState.CANCELLING), len(lending) + 1)) - lending:
             return None
     return run, min(lending)
@@ -444,7 +433,7 @@ def _start_some_queued_runs(tx: RunTransaction, at: int, workflow: str, why: str
     if room <= 0:
         return False
     others, has_room, schedules = count_overlapping(tx, workflow, active), False, 0
-    free, values = ("", ()) if tx.version < FLOW_VERSION else (_SCHEDULE_IS_FREE, (workflow,))
+    free, values = (_SCHEDULE_IS_FREE, (workflow,))
     for run, alone in tx.db.query(
         "SELECT id, alone FROM run WHERE workflow = ? AND state = 'QUEUED'"
         f" AND (alone != 1 OR ? = 0){free} ORDER BY priority DESC, seq LIMIT ?",

@@ -13,28 +13,10 @@ from grampus.domain.flow.workflow_calls import warnings_for
 from grampus.domain.large_params import (
     MARK,
 )
-from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.run_warnings import within_limits
 from grampus.domain.schedules.schedule_names import is_named
 from grampus.ids import next_run_id
-from grampus.ledger.apply_versions import (
-    AIRFLOW_VERSION,
-    BOUND_CALL_VERSION,
-    DATASET_FLOW_VERSION,
-    DATASET_VERSION,
-    DYNAMIC_VERSION,
-    FLOW_VERSION,
-    FREE_ID_VERSION,
-    KEPT_EVENT_VERSION,
-    LARGE_VALUE_VERSION,
-    PACKAGE_VERSION,
-    RELOAD_VERSION,
-    REPLACED_DRAFT_VERSION,
-    RERUN_VERSION,
-    WARNING_VERSION,
-    WINDOW_VERSION,
-)
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.datasets.attempts import inherit_versions
 from grampus.ledger.runs.apply.datasets.handing_on import order_new_run
@@ -96,7 +78,7 @@ def find_free_id(tx: RunTransaction, run: str, request: str) -> str:
     """Returns `run`, or an id that is derived from it if another request has taken it.
 
     The ids of the runs of ticks and events are predictable, and clients may choose any id."""
-    while tx.version >= FREE_ID_VERSION and isinstance(find_repeated(tx, run, request), Refusal):
+    while isinstance(find_repeated(tx, run, request), Refusal):
         run = next_run_id(run, request)
     return run
 
@@ -112,7 +94,7 @@ def submit_run(tx: RunTransaction, command: SubmitRun) -> str | Refusal:
     if workflow is None or graph is None:
         return Refusal("not-found", f"there is no workflow {command.workflow}")
     # If a user gives a tick, the run counts as a run of that tick.
-    for_tick = tx.version >= FLOW_VERSION and command.tick != command.at
+    for_tick = command.tick != command.at
     waiting = check_queue(tx, command.workflow, command.tick if for_tick else None)
     if waiting.refusal:
         return Refusal("conflict", waiting.refusal)
@@ -147,13 +129,13 @@ def create_run(
     to which the run belongs, or "". `owner` is the run whose task starts this one, with the name of
     that task. `part` contains the tasks that have ended before the run begins."""
     _insert(tx, command, graph, reason, alone)
-    if MARK in command.params and tx.version >= KEPT_EVENT_VERSION:
+    if MARK in command.params:
         keep_large_params(tx, command, owner[0] if owner else "", of_event=event is not None)
     if tx.actor is not None and not (trial or owner or part):
         record_start(tx, command.run, tx.actor.run)
-    if graph.package_lists and tx.version >= PACKAGE_VERSION:
+    if graph.package_lists:
         keep_package_lists(tx, command.workflow, command.version)
-    if graph.callees and tx.version >= BOUND_CALL_VERSION:
+    if graph.callees:
         bind_run(tx, command.run, command.workflow, command.version)
     if backfill or is_named(schedule):
         tx.db.execute(
@@ -177,12 +159,11 @@ def create_run(
         passed = tx.db.value("SELECT passed FROM called_run WHERE run = ?", (command.run,)) or ""
         for text in within_limits(warnings_for(graph.workflow, passed.split())):
             add_warning(tx, command.run, text)
-    if tx.version >= DATASET_VERSION:
-        record_trial(
-            tx, command.run, graph, is_unpublished=trial, parent=owner[0] if owner else "",
-            event=event[0] if event else None, source=part.source if part else "",
-            backfill=backfill,
-        )  # fmt: skip
+    record_trial(
+        tx, command.run, graph, is_unpublished=trial, parent=owner[0] if owner else "",
+        event=event[0] if event else None, source=part.source if part else "",
+        backfill=backfill,
+    )  # fmt: skip
     if graph.workflow.atomic:
         begin_drafts(tx, command.run, line_of(tx.db, command.run, above=True))
     tick = command.tick if planned and not by_user else None
@@ -233,7 +214,7 @@ def keep_package_lists(tx: RunTransaction, workflow: str, version: int) -> None:
 def cancel_oldest(tx: RunTransaction, at: int, workflow: str, newer: str) -> None:
     """Cancels the oldest active run of the workflow, without those that are being cancelled
     already. Used for the overlap policy `cancel_old`."""
-    only = "TRUE" if tx.version < FLOW_VERSION else NOT_BACKFILLED
+    only = NOT_BACKFILLED
     oldest = tx.db.value(
         "SELECT id FROM run WHERE workflow = ? AND state IN ('RUNNING', 'PAUSED')"
         f" AND {only} ORDER BY seq LIMIT 1",
@@ -350,50 +331,36 @@ def retain(tx: RunTransaction, command: Retain) -> list[str]:
 
 def _erase(tx: RunTransaction, at: int, run: str) -> None:
     newer: tuple[str, ...] = ()
-    if tx.version >= FLOW_VERSION:
-        newer = ("work", "origin", "map", "map_items", "element", "look", "sub_run", "passing")
-    if tx.version >= WINDOW_VERSION:
-        newer = (*newer, "run_window")
-    if tx.version >= BOOKING_VERSION:
-        newer = (*newer, "restart", "outcome")
-    if tx.version >= WARNING_VERSION:
-        newer = (*newer, "run_warning", "cache_entry")
-    if tx.version >= LARGE_VALUE_VERSION:
-        drop_blob_refs_of_run(tx, run)
-        newer = (*newer, "output_expiry")
-    if tx.version >= RERUN_VERSION:
-        newer = (*newer, "rerun", "rerun_child", "rerun_offer", "started_run", "airflow_input")
-    if tx.version >= DYNAMIC_VERSION:
-        newer = (*newer, "call", "call_history")
-    if tx.version >= AIRFLOW_VERSION:
-        newer = (*newer, "airflow_ending", "airflow_skip")
-    if tx.version >= BOUND_CALL_VERSION:
-        newer = (*newer, "run_callee", "called_run")
-    if tx.version >= KEPT_EVENT_VERSION:
-        newer = (*newer, "large_param")
-    if tx.version >= DATASET_VERSION:
-        forget_run(tx, at, run)
-    if tx.version >= DATASET_FLOW_VERSION:
-        drop_drafts(tx, at, run)
-        newer = (
-            *newer,
-            "dataset_run",
-            "atomic_run",
-            "dataset_user",
-            "dataset_left",
-            "dataset_seen",
-        )
-    if tx.version >= REPLACED_DRAFT_VERSION:
-        drop_replaced_drafts(tx, at, run)
-    if tx.version >= RELOAD_VERSION:
-        newer = (
-            *newer,
-            "dataset_skip",
-            "partition_view",
-            "task_selectors",
-            "call_item",
-            "partition_claim",
-        )
+    newer = ("work", "origin", "map", "map_items", "element", "look", "sub_run", "passing")
+    newer = (*newer, "run_window")
+    newer = (*newer, "restart", "outcome")
+    newer = (*newer, "run_warning", "cache_entry")
+    drop_blob_refs_of_run(tx, run)
+    newer = (*newer, "output_expiry")
+    newer = (*newer, "rerun", "rerun_child", "rerun_offer", "started_run", "airflow_input")
+    newer = (*newer, "call", "call_history")
+    newer = (*newer, "airflow_ending", "airflow_skip")
+    newer = (*newer, "run_callee", "called_run")
+    newer = (*newer, "large_param")
+    forget_run(tx, at, run)
+    drop_drafts(tx, at, run)
+    newer = (
+        *newer,
+        "dataset_run",
+        "atomic_run",
+        "dataset_user",
+        "dataset_left",
+        "dataset_seen",
+    )
+    drop_replaced_drafts(tx, at, run)
+    newer = (
+        *newer,
+        "dataset_skip",
+        "partition_view",
+        "task_selectors",
+        "call_item",
+        "partition_claim",
+    )
     for table in ("attempt", "output", "task_run", "event", *newer):
         tx.db.execute(f"DELETE FROM {table} WHERE run = ?", (run,))
     tx.db.execute("DELETE FROM run WHERE id = ?", (run,))

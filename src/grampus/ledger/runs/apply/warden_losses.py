@@ -8,7 +8,6 @@ from __future__ import annotations
 from grampus.domain.cluster.worker_trouble import WARDEN_DIED
 from grampus.domain.flow.elements import task_index
 from grampus.domain.run import AttemptState
-from grampus.ledger.apply_versions import WARDEN_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import ReportAttempt
 from grampus.ledger.runs.graph import Graph
@@ -26,7 +25,7 @@ def is_free_loss(
     task = graph.task(index)
     # A task with `max_lost: 0` must not run twice, and the others have their own rules.
     has_own_rules = graph.is_airflow or task.endpoint or task_index(index) in graph.gangs
-    if tx.version < WARDEN_VERSION or not task.max_lost or has_own_rules:
+    if not task.max_lost or has_own_rules:
         return False
     earlier: int = tx.db.value(
         "SELECT count(*) FROM attempt WHERE run = ? AND task = ? AND error = ?",

@@ -10,7 +10,6 @@ from msgspec import UNSET, UnsetType
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.cluster.site import is_other_device, is_same_hardware, is_upgraded
 from grampus.domain.run import AttemptState
-from grampus.ledger.apply_versions import ELASTIC_VERSION, READMISSION_VERSION, SITE_VERSION
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.leases import record_leadership
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -63,12 +62,9 @@ def open_session(tx: RunTransaction, command: OpenWorkerSession) -> int | Refusa
         old = OldSession(*row)
         if old.instance == command.instance:
             return _register_again(tx, command, old)
-        if tx.version >= SITE_VERSION:
-            why = _why_ended(tx, old, command)
-        else:
-            why = _why_ended_by_ids(old, command)
+        why = _why_ended(tx, old, command)
         if why is None:
-            return Refusal("conflict", _name_taken_text(tx, old, command))
+            return Refusal("conflict", _name_taken_text(old, command))
         _end(tx, command.at, old.id, command.name, why)
     return _open(tx, command)
 
@@ -82,7 +78,7 @@ def _register_again(
     tx.db.execute(
         "UPDATE session SET registered = ?, silent = NULL WHERE id = ?", (tx.index, old.id)
     )
-    if tx.version >= SITE_VERSION and old.machine != command.machine:
+    if old.machine != command.machine:
         tx.db.execute("UPDATE session SET machine = ? WHERE id = ?", (command.machine, old.id))
     tx.emit(
         WorkerRegisteredAgain,
@@ -138,7 +134,7 @@ def _keeps_name(tx: RunTransaction, old: OldSession, command: OpenWorkerSession)
         " LEFT JOIN run r ON r.id = a.run WHERE a.session = ? AND a.ended IS NULL",
         (old.id,),
     )
-    if tx.version < READMISSION_VERSION or old.folder == command.folder:
+    if old.folder == command.folder:
         return bool(live)
     return any(
         lease != KEEP or index not in tx.graph(workflow, version).endpoints
@@ -146,20 +142,9 @@ def _keeps_name(tx: RunTransaction, old: OldSession, command: OpenWorkerSession)
     )
 
 
-def _why_ended_by_ids(old: OldSession, command: OpenWorkerSession) -> str | None:
-    """As `_why_ended`, before SITE_VERSION."""
-    if old.machine == command.machine and old.boot != command.boot:
-        return "its machine was rebooted"
-    if command.clean and old.folder == command.folder:
-        return "its worker was started anew"
-    if old.silent is not None and not old.busy:
-        return "it was silent, and another worker has its name now"
-    return None
-
-
-def _name_taken_text(tx: RunTransaction, old: OldSession, command: OpenWorkerSession) -> str:
+def _name_taken_text(old: OldSession, command: OpenWorkerSession) -> str:
     """Returns the reason of the refusal for a second instance."""
-    if old.folder == command.folder and command.clean and tx.version >= SITE_VERSION:
+    if old.folder == command.folder and command.clean:
         return (
             f"worker {command.name} is registered from another machine or disk and may be alive:"
             " this one takes over when that one is silent and its attempts are lost"
@@ -175,7 +160,7 @@ def _name_taken_text(tx: RunTransaction, old: OldSession, command: OpenWorkerSes
 def _open(tx: RunTransaction, command: OpenWorkerSession) -> int:
     """Creates a worker session. It is draining if an admin drained the last one of that name."""
     db = tx.db
-    column = "draining AND NOT leaving" if tx.version >= ELASTIC_VERSION else "draining"
+    column = "draining AND NOT leaving"
     draining = db.value(
         f"SELECT {column} FROM session WHERE name = ? ORDER BY id DESC LIMIT 1", (command.name,)
     )

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from grampus.ledger.runs.dataset_flow.ordering import has_dataset_flow
 from grampus.ledger.runs.dataset_flow.turns import other_holders
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
@@ -46,14 +45,14 @@ class Draft(NamedTuple):
 def find_atomic(db: Database, run: str, *, above: bool = False) -> AtomicRun | None:
     """Returns the atomic run that has yet to publish what `run` writes. With `above`, only its
     parents count."""
-    row = db.one(_NEAREST, (run, above)) if run and has_dataset_flow(db) else None
+    row = db.one(_NEAREST, (run, above)) if run else None
     return None if row is None else AtomicRun(*row)
 
 
 def is_unpublished(db: Database, run: str) -> bool:
     """Returns True for an atomic run that hasn't succeeded. No wait may pass for its tasks."""
     sql = "SELECT 1 FROM atomic_run WHERE run = ?"
-    return has_dataset_flow(db) and db.one(sql, (run,)) is not None
+    return db.one(sql, (run,)) is not None
 
 
 def line_of(db: Database, run: str, *, above: bool = False) -> str:

@@ -13,7 +13,6 @@ from grampus.domain.schedules.outdated import PARTITIONS
 from grampus.ledger.runs.dataset_flow.ordering import (
     FindGraph,
     ancestors_in_run,
-    has_reloads,
     read_ordering,
 )
 from grampus.ledger.runs.dataset_flow.writes import is_repeated
@@ -134,9 +133,7 @@ class Inputs:
             self._add(each)
         for depth in reversed(range(len(levels))):
             self._add_writers(depth, self._renewed(depth))
-        self.has_reloads = has_reloads(db)
-        if self.has_reloads:
-            self._add_skipped_writers()
+        self._add_skipped_writers()
 
     @cached_property
     def is_repeated(self) -> bool:

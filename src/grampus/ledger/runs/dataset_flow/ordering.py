@@ -15,7 +15,6 @@ import msgspec
 from grampus.domain.flow.dataset_order import Usage, find_ancestors, find_orders
 from grampus.domain.flow.rules import FlowRules
 from grampus.domain.workflow import StartWorkflow
-from grampus.ledger.apply_versions import DATA_RULES_VERSION, DATASET_FLOW_VERSION, RELOAD_VERSION
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
@@ -68,24 +67,9 @@ class Ordering:
 _ordering = lru_cache(maxsize=256)(Ordering)
 
 
-def has_dataset_flow(db: Database) -> bool:
-    version: int = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-    return version >= DATASET_FLOW_VERSION
-
-
-def has_reloads(db: Database) -> bool:
-    version: int = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-    return version >= RELOAD_VERSION
-
-
-def has_data_rules(db: Database) -> bool:
-    version: int = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-    return version >= DATA_RULES_VERSION
-
-
 def plan_ordering(db: Database, find_graph: FindGraph, graph: Graph) -> Ordering | None:
     """Returns the ordering of a new run, or None if it has nothing to do with datasets."""
-    if not (graph.has_datasets or graph.starts) or not has_dataset_flow(db):
+    if not (graph.has_datasets or graph.starts):
         return None
     started = _started_by(graph)
     usages = {name: _usage_of(db, find_graph, graph, name) for name in set(started.values())}
@@ -97,7 +81,7 @@ def plan_ordering(db: Database, find_graph: FindGraph, graph: Graph) -> Ordering
 
 def read_ordering(db: Database, graph: Graph, run: str) -> Ordering | None:
     """Returns the ordering with which a run was created, if any."""
-    if not (graph.has_datasets or graph.starts) or not has_dataset_flow(db):
+    if not (graph.has_datasets or graph.starts):
         return None
     stored = db.value("SELECT usages FROM dataset_run WHERE run = ?", (run,))
     return None if stored is None else _ordering(graph, stored)

@@ -12,7 +12,6 @@ import msgspec
 
 from grampus.domain.datasets.versions import version_name
 from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs
-from grampus.ledger.runs.dataset_flow.ordering import has_data_rules
 from grampus.ledger.runs.dataset_flow.writes import IS_DATED, has_date, how_started
 from grampus.ledger.runs.dataset_rows import VersionKey
 from grampus.ledger.runs.story import listed
@@ -71,7 +70,7 @@ def why_passed_over(db: Database, inputs: Inputs, before: Sequence[Input], key: 
         f" {'run' if is_own else 'date'}, so it doesn't see {listed(named, len(named))}. To read"
         f" the newest version, use {key.name}@latest in `reads`"
     )
-    if has_data_rules(db) and any(_is_by_hand(db, each) for each in writes[:_MAX_NAMED]):
+    if any(_is_by_hand(db, each) for each in writes[:_MAX_NAMED]):
         text += ". To correct a date, start its load with --tick"
     return text
 

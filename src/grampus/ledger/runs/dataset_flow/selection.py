@@ -33,12 +33,6 @@ SELECT DISTINCT top, run FROM dataset_write
 WHERE name = ? AND workflow = ? AND version > ? AND version <= ?
 AND (NOT is_undone OR version = ?4)
 """
-#: Each workflow that has written since, with the earliest tick that another repair has written.
-_PASSED_OVER = """
-SELECT workflow, min(tick) FILTER (WHERE repair != '' AND top NOT IN (?3, ?4) AND repair IS NOT (
-    SELECT repair FROM dataset_write WHERE name = ?1 AND version = ?5
-)) FROM dataset_write WHERE name = ?1 AND version > ?2 GROUP BY workflow ORDER BY workflow
-"""
 
 
 class Choice(NamedTuple):
@@ -102,16 +96,9 @@ def choose(db: Database, inputs: Inputs, latest: VersionKey, *, writes: bool) ->
             " too new, rerun the writer first"
         )
     if not warning and key != latest and not (key.trial or latest.trial):
-        if inputs.has_reloads:
-            warning = why_passed_over(db, inputs, _before(inputs, key) or [inputs.bases[name]], key)
-        elif change := _find_passed_over(db, inputs, key):
-            warning = (
-                f"it reads {version_name(name, key.version)}, which belongs to its run, so it"
-                f" doesn't see {change} since then. To read the newest version, use {name}@latest"
-                " in `reads`"
-            )
+        warning = why_passed_over(db, inputs, _before(inputs, key) or [inputs.bases[name]], key)
     warning = warning or why_date_unknown(db, inputs, key)
-    if inputs.has_reloads and not any(each.writer for each in _before(inputs, key)):
+    if not any(each.writer for each in _before(inputs, key)):
         warning = warning or why_readers_differ(db, inputs, key)
     return Choice(key, warning)
 
@@ -216,20 +203,6 @@ def _has_run_again(db: Database, inputs: Inputs, left: Input, key: VersionKey) -
     return any(
         top not in (left.top, inputs.top.run) or (has_siblings and run != own) for top, run in rows
     )
-
-
-def _find_passed_over(db: Database, inputs: Inputs, key: VersionKey) -> str:
-    """Under apply version 12, describes a change after `key` that the reader may want."""
-    before = _before(inputs, key) or [inputs.bases[key.name]]
-    ticks = {inputs.workflow: inputs.top.tick} | {each.workflow: each.tick for each in before}
-    newest = _newest(before)
-    values = key.name, key.version, inputs.top.run, newest.top, newest.key.version
-    for workflow, repaired in db.query(_PASSED_OVER, values):
-        if workflow not in ticks:
-            return "what another workflow has written" if workflow else "what was put"
-        if repaired is not None and repaired <= ticks[workflow]:
-            return "the dates that were repaired"
-    return ""
 
 
 def _before(inputs: Inputs, key: VersionKey) -> list[Input]:

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from grampus.ledger.runs.dataset_flow.inputs import Input
-from grampus.ledger.runs.dataset_flow.ordering import has_reloads
 from grampus.ledger.runs.dataset_flow.writes import IS_DATED, how_started
 from grampus.storage.sqlite import Database
 
@@ -40,7 +39,7 @@ def without_undone_reload(db: Database, written: Collection[Input], version: int
         return version
     *others, reload = sorted(written, key=lambda each: each.key.version)
     name, _, reloaded = reload.key
-    if reload.writer or not (is_undone(db, name, reloaded) and has_reloads(db)):
+    if reload.writer or not is_undone(db, name, reloaded):
         return version
     if (own := db.value(_OWN_VERSION, (name, reloaded))) is None:
         return version

@@ -8,9 +8,7 @@ import msgspec
 
 from grampus.domain.flow.elements import element_index, element_number
 from grampus.domain.process_use import ProcessUse
-from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.training.outcome import KeptFiles, Outcome, Summary, Transfers, Usage
-from grampus.ledger.apply_versions import PROCESS_VERSION, WARNING_VERSION
 from grampus.storage.sqlite import Database
 
 T = TypeVar("T")
@@ -18,9 +16,6 @@ T = TypeVar("T")
 
 def read_outcomes(db: Database, run: str, first: int, end: int) -> dict[tuple[int, int], Outcome]:
     """Returns the outcomes by index and attempt, for the indexes from `first` to before `end`."""
-    version = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-    if version < BOOKING_VERSION:
-        return {}
     rows = db.query(
         "SELECT task, attempt, cause, blamed, usage, summary, files FROM outcome"
         " WHERE run = ? AND task >= ? AND task < ? ORDER BY task, attempt",
@@ -33,20 +28,19 @@ def read_outcomes(db: Database, run: str, first: int, end: int) -> dict[tuple[in
         )
         for index, attempt, cause, blamed, usage, summary, files in rows
     }  # fmt: skip
-    if version >= WARNING_VERSION:
-        newer = "process, transfers" if version >= PROCESS_VERSION else "NULL, NULL"
-        for index, attempt, image, cache, source, startup, cold_reason, process, moved in db.query(
-            f"SELECT task, attempt, image, cache, cached_from, startup, cold_reason, {newer}"
-            " FROM attempt WHERE run = ? AND task >= ? AND task < ?"
-            f" AND (image != '' OR cache != '' OR startup OR coalesce({newer}) IS NOT NULL)",
-            (run, first, end),
-        ):
-            outcome = outcomes.get((index, attempt), Outcome())
-            outcomes[index, attempt] = msgspec.structs.replace(
-                outcome, image=image, cache=cache, cached_from=source, startup=startup,
-                cold_reason=cold_reason, process=decode_part(process, ProcessUse),
-                transfers=decode_part(moved, Transfers),
-            )  # fmt: skip
+    newer = "process, transfers"
+    for index, attempt, image, cache, source, startup, cold_reason, process, moved in db.query(
+        f"SELECT task, attempt, image, cache, cached_from, startup, cold_reason, {newer}"
+        " FROM attempt WHERE run = ? AND task >= ? AND task < ?"
+        f" AND (image != '' OR cache != '' OR startup OR coalesce({newer}) IS NOT NULL)",
+        (run, first, end),
+    ):
+        outcome = outcomes.get((index, attempt), Outcome())
+        outcomes[index, attempt] = msgspec.structs.replace(
+            outcome, image=image, cache=cache, cached_from=source, startup=startup,
+            cold_reason=cold_reason, process=decode_part(process, ProcessUse),
+            transfers=decode_part(moved, Transfers),
+        )  # fmt: skip
     return outcomes
 
 

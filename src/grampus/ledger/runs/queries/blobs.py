@@ -2,24 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from grampus.domain.run import EXPIRED_FILES
 from grampus.storage.sqlite import Database
 
-#: Tables with a column `hash` that refers to blobs, and the apply versions that introduced them.
-BLOB_TABLES = {
-    "note_version": 3,
-    "run_note": 3,
-    "model_blob": 4,
-    "outcome": 8,
-    "blob_ref": 9,
-    "dataset_blob": 11,
-    "partition_blob": 13,
-    "large_param": 13,
-}
-
-
+#: Tables with a column `hash` that refers to blobs.
+_TABLES = (
+    "note_version", "run_note", "model_blob", "outcome", "blob_ref", "dataset_blob",
+    "partition_blob", "large_param",
+)  # fmt: skip
 #: For each table that refers to blobs: a query for what they belong to, without its list of hashes.
 _OWNERS = {
     "output": "SELECT 'run ' || run FROM output WHERE blob",
@@ -37,35 +27,33 @@ _OWNERS = {
 }
 
 
-def read_blob_owners(db: Database, tables: Sequence[str], hashes: list[str]) -> list[str]:
+def read_blob_owners(db: Database, hashes: list[str]) -> list[str]:
     """Returns what the blobs belong to, in words such as `dataset sales`."""
     marks = ", ".join(f"?{number + 1}" for number in range(len(hashes)))
-    queries = [
-        f"{_OWNERS[table]} IN ({marks})" for table in ("output", "workflow_version", *tables)
-    ]
+    queries = [f"{owners} IN ({marks})" for owners in _OWNERS.values()]
     return [row[0] for row in db.query(" UNION ".join(queries), hashes)]
 
 
-def read_referenced_blobs(db: Database, tables: Sequence[str], hashes: list[str]) -> list[str]:
-    """Returns those of `hashes` that are still needed. `tables` are those of `BLOB_TABLES` that the
-    ledger has."""
+def read_referenced_blobs(db: Database, hashes: list[str]) -> list[str]:
+    """Returns those of `hashes` that are still needed."""
     marks = ", ".join("?" * len(hashes))
-    more = "".join(f" UNION SELECT hash FROM {t} WHERE hash IN ({marks})" for t in tables)
+    more = "".join(f" UNION SELECT hash FROM {t} WHERE hash IN ({marks})" for t in _TABLES)
     rows = db.query(
         f"SELECT blob FROM output WHERE blob IN ({marks})"
         " UNION SELECT v.bundle FROM workflow_version v JOIN workflow w ON w.name = v.name"
         f" WHERE v.bundle IN ({marks}) AND (w.deleted = 0 OR EXISTS"
         " (SELECT 1 FROM run r WHERE r.workflow = v.name AND r.version = v.version))"
         f"{more}",
-        hashes * (2 + len(tables)),
+        hashes * (2 + len(_TABLES)),
     )
     return [row[0] for row in rows]
 
 
-def read_named_blobs(db: Database, tables: Sequence[str], after: str, limit: int) -> list[str]:
+def read_named_blobs(db: Database, after: str, limit: int) -> list[str]:
     """Returns all blobs that are still needed, in order, beginning after the hash `after`."""
     more = "".join(
-        f" UNION SELECT hash FROM {t} WHERE hash > ?1 AND hash != '{EXPIRED_FILES}'" for t in tables
+        f" UNION SELECT hash FROM {t} WHERE hash > ?1 AND hash != '{EXPIRED_FILES}'"
+        for t in _TABLES
     )
     rows = db.query(
         "SELECT blob FROM output WHERE blob > ?1"

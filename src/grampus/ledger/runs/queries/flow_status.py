@@ -10,8 +10,6 @@ from grampus.ledger.runs.run_status import FlowStatus
 from grampus.ledger.runs.views import RunView
 from grampus.storage.sqlite import Database
 
-#: The apply version that introduced flows.
-_FLOWS = 5
 #: States of tasks that have passed their rules and conditions.
 _GOES_ON = (TaskState.READY, TaskState.RUNNING, TaskState.RETRYING)
 
@@ -21,8 +19,6 @@ def read_flow_status(
 ) -> FlowStatus:
     """Returns the rules and decisions that determine whether a task of a run may start. `index` may
     be that of an element, which shares some of this status with its task."""
-    if db.value("SELECT value FROM meta WHERE key = 'apply_version'") < _FLOWS:
-        return FlowStatus(ending=_run_ending(db, view))
     task = task_index(index)
     mark, ruled, hard = db.one(
         "SELECT t.mark, r.ruled, r.hard FROM task_run t JOIN run r ON r.id = t.run"

@@ -9,8 +9,6 @@ from grampus.ledger.runs.gate import ALONE_IN_SCHEDULE, Gate, run_limit
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.storage.sqlite import Database
 
-#: The apply version that introduced backfills.
-_BACKFILLS = 5
 #: SQL condition for runs of backfills, and for those that tasks of such runs have started.
 _BACKFILLED = (
     "EXISTS (WITH RECURSIVE up (id) AS (SELECT run.id UNION ALL SELECT o.owner FROM up"
@@ -49,7 +47,7 @@ def find_active(
     """Returns id and state of active runs of a workflow, or of one of its schedules, the oldest
     first. With `alone`, excludes runs that do not delay a run that starts alone."""
     conditions = ["state IN ('RUNNING', 'PAUSED', 'CANCELLING')"]
-    if alone and db.value("SELECT value FROM meta WHERE key = 'apply_version'") >= _BACKFILLS:
+    if alone:
         conditions.append(NOT_BACKFILLED)
     if schedule:
         conditions.append(OF_SCHEDULE)

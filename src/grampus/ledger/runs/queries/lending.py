@@ -11,7 +11,6 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from grampus.domain.workflow import Wait
-from grampus.ledger.apply_versions import LENDING_VERSION
 from grampus.ledger.runs.gate import run_limit
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
@@ -41,8 +40,6 @@ def waits_for_own_workflow(graph: Graph, index: int) -> bool:
 
 def find_lenders(db: Database, find_graph: FindGraph, workflow: str) -> list[Lender]:
     """Returns the active runs of a workflow that only wait for its earlier ticks."""
-    if db.value("SELECT value FROM meta WHERE key = 'apply_version'") < LENDING_VERSION:
-        return []
     found = set[Lender]()
     for run, tick, version, index in list(db.query(_IDLE, (workflow,))):
         graph = find_graph(workflow, version)

@@ -12,19 +12,10 @@ from collections.abc import Sequence
 from msgspec import Struct
 
 from grampus.domain.flow.elements import FIRST_ELEMENT
-from grampus.ledger.apply_versions import (
-    DATASET_VERSION,
-    PARTITION_VERSION,
-    SERVICE_VERSION,
-    TRIAL_VERSION,
-)
 from grampus.ledger.runs.queries.queries import RunQueries
 
 #: Maximum number of workflows with metrics of their own. Each has up to 18 lines in every answer.
 MAX_NAMED_WORKFLOWS = 500
-#: The apply versions that introduced the tables `last_success` and `notification`, and then `pool`
-#: and `element`.
-_ALERTS, _POOLS = 4, 5
 
 _READY = """
 SELECT r.workflow, r.version, t.idx, count(*), min(t.due)
@@ -42,16 +33,6 @@ GROUP BY r.workflow, r.version, e.idx / {FIRST_ELEMENT}
 _SUCCESSES = """
 SELECT name, at FROM workflow LEFT JOIN last_success ON last_success.workflow = name
 WHERE deleted = 0 AND has_endpoint = 0 ORDER BY name LIMIT ?
-"""
-#: The time of the last success, as it is read before apply version 4.
-_KEPT_SUCCESSES = """
-SELECT name, (SELECT ended FROM run WHERE run.workflow = workflow.name AND state = 'SUCCEEDED'
-    {no_trial} ORDER BY seq DESC LIMIT 1)
-FROM workflow WHERE deleted = 0 AND {listed} ORDER BY name LIMIT ?
-"""
-_NO_TRIAL = """
-AND (numbered = 0 OR NOT (SELECT trial FROM workflow_version v
-    WHERE v.name = run.workflow AND v.version = run.version))
 """
 
 
@@ -112,25 +93,19 @@ def read_measures(
 def read_ready(queries: RunQueries, now: int) -> list[tuple[str, int, int, int, int]]:
     """Returns workflow, version, index, number and oldest due time of tasks that could start."""
     ready = list(queries.database.query(_READY, (now,)))
-    if queries.has_version(_POOLS):
-        ready += queries.database.query(_READY_ELEMENTS, (now,))
+    ready += queries.database.query(_READY_ELEMENTS, (now,))
     return ready
 
 
 def read_pools(queries: RunQueries) -> dict[str, PoolMeasures]:
-    if not queries.has_version(_POOLS):
-        return {}
     rows = queries.database.query("SELECT name, places, used FROM pool ORDER BY name")
     return {name: PoolMeasures(places, used) for name, places, used in rows}
 
 
 def read_held_datasets(queries: RunQueries) -> set[str]:
     """Returns the datasets whose real data a task is writing."""
-    if not queries.has_version(DATASET_VERSION):
-        return set()
     sql = "SELECT name FROM dataset_writer WHERE trial = ''"
-    if queries.has_version(PARTITION_VERSION):
-        sql += " UNION SELECT name FROM partition_claim WHERE trial = '' AND state = 'held'"
+    sql += " UNION SELECT name FROM partition_claim WHERE trial = '' AND state = 'held'"
     return {name for (name,) in queries.database.query(sql)}
 
 
@@ -171,18 +146,10 @@ def _read_groups(
 
 
 def _read_successes(queries: RunQueries) -> dict[str, int | None]:
-    if queries.has_version(_ALERTS):
-        return dict(queries.database.query(_SUCCESSES, (MAX_NAMED_WORKFLOWS,)))
-    sql = _KEPT_SUCCESSES.format(
-        no_trial=_NO_TRIAL if queries.has_version(TRIAL_VERSION) else "",
-        listed="has_endpoint = 0" if queries.has_version(SERVICE_VERSION) else "1",
-    )
-    return dict(queries.database.query(sql, (MAX_NAMED_WORKFLOWS,)))
+    return dict(queries.database.query(_SUCCESSES, (MAX_NAMED_WORKFLOWS,)))
 
 
 def _read_notifications(queries: RunQueries) -> dict[tuple[str, str], int]:
-    if not queries.has_version(_ALERTS):
-        return {}
     rows = queries.database.query(
         "SELECT channel, state, count(*) FROM notification GROUP BY channel, state"
         " ORDER BY channel, state"

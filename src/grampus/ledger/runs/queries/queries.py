@@ -10,22 +10,12 @@ from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.definition.labels import NO_LABELS, Labels
 from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.run import TaskState, Value
-from grampus.ledger.apply_versions import (
-    ELASTIC_VERSION,
-    FLOW_VERSION,
-    LABEL_VERSION,
-    RERUN_VERSION,
-    SERVICE_VERSION,
-    TOPIC_VERSION,
-    TRIAL_VERSION,
-)
 from grampus.ledger.labels.rows import only_labeled
 from grampus.ledger.runs.failing import read_failing
 from grampus.ledger.runs.gate import Gate
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.blobs import (
-    BLOB_TABLES,
     read_blob_owners,
     read_named_blobs,
     read_referenced_blobs,
@@ -127,21 +117,21 @@ class RunQueries:
         """Returns the SQL condition for runs that general lists contain. Runs of services and of
         workflows of Grampus itself are excluded, because they do not end by themselves.
         `services.queries` lists them, and so do lists of a single workflow."""
-        return NO_ENDPOINT if self.has_version(SERVICE_VERSION) else "1"
+        return NO_ENDPOINT
 
     def _listed(self) -> str:
         """Returns the same condition as `_no_endpoint`, and also excludes runs that tasks of other
         runs have started: there can be thousands, and the list of sub-runs of a run shows them."""
-        more = f" AND {NO_PARENT}" if self.has_version(FLOW_VERSION) else ""
+        more = f" AND {NO_PARENT}"
         return f"{self._no_endpoint()}{more}"
 
     def _current(self) -> str:
         """Returns the SQL condition for runs that no rerun has replaced."""
-        return f"NOT {IS_REPLACED}" if self.has_version(RERUN_VERSION) else "1"
+        return f"NOT {IS_REPLACED}"
 
     def _trial(self) -> str:
         """Returns the SQL expression that is true if a workflow version `v` is a trial."""
-        return "v.trial" if self.has_version(TRIAL_VERSION) else "0"
+        return "v.trial"
 
     def workflow(
         self, name: str, version: int | None = None, visible: Visible = ALL_NAMES
@@ -155,12 +145,7 @@ class RunQueries:
     ) -> list[WorkflowView]:
         """Returns the newest versions of workflows by name, beginning after the name `after`.
         Excludes services."""
-        if labels and not self.has_version(LABEL_VERSION):
-            return []
-        services = self.has_version(SERVICE_VERSION)
-        return read_workflows(
-            self._db, self._graphs, self._trial(), services, limit, after, visible, labels
-        )
+        return read_workflows(self._db, self._graphs, self._trial(), limit, after, visible, labels)
 
     def versions(
         self, name: str, limit: int, before: int | None = None, visible: Visible = ALL_NAMES
@@ -199,8 +184,6 @@ class RunQueries:
         only = "" if wanted.workflow is not None else self._no_endpoint()
         if only and wanted.parent is None and not wanted.has_sub_runs:
             only = self._listed()
-        if (wanted.backfill or wanted.parent) is not None and not self.has_version(FLOW_VERSION):
-            return []
         if wanted.workflow is None:
             only += only_visible(wanted.visible)
         elif not wanted.visible.has(wanted.workflow):
@@ -208,8 +191,6 @@ class RunQueries:
         elif not wanted.visible.is_all:
             only = wanted.visible.run_sql()
         if wanted.labels:
-            if not self.has_version(LABEL_VERSION):
-                return []
             only = (only or "1") + only_labeled(wanted.labels, "workflow")
         if wanted.is_current:
             only = f"{only or 1} AND {self._current()}"
@@ -226,9 +207,6 @@ class RunQueries:
                 self._db,
                 self._graphs,
                 lambda run: self._run_views.read(self._db.one(one_run, (run,)), gates),
-                self.has_version(TRIAL_VERSION),
-                self.has_version(SERVICE_VERSION),
-                self.has_version(LABEL_VERSION),
                 visible,
             )
 
@@ -239,9 +217,8 @@ class RunQueries:
         """Returns the states of the tasks of the newest runs, at most `limit`. Returns None if the
         workflow is not published and has no runs."""
         with self._db.transaction():
-            has_trials = self.has_version(TRIAL_VERSION)
             only = f"{self._current()} AND {visible.run_sql()}"
-            return read_grid(self._db, self._graphs, workflow, limit, has_trials, only)
+            return read_grid(self._db, self._graphs, workflow, limit, only)
 
     def tasks(self, run: str) -> list[TaskView]:
         """Returns all tasks of the run with their attempts, in the order of declaration."""
@@ -402,24 +379,21 @@ class RunQueries:
 
     def has_ticks_before(self, before: int) -> bool:
         """Returns True if outcomes of ticks or events were recorded before the time `before`."""
-        if self.has_version(TOPIC_VERSION) and has_event_starts_before(self._db, before):
+        if has_event_starts_before(self._db, before):
             return True
         return has_ticks_before(self._db, before)
 
     def referenced_blobs(self, hashes: list[str]) -> list[str]:
         """Returns those of `hashes` that are still needed: by an output, by a workflow version that
         can run or has runs, by a note or by a model."""
-        return read_referenced_blobs(self._db, self._blob_tables(), hashes)
+        return read_referenced_blobs(self._db, hashes)
 
     def named_blobs(self, after: str, limit: int) -> list[str]:
         """Returns all blobs that are still needed, in order, beginning after the hash `after`."""
-        return read_named_blobs(self._db, self._blob_tables(), after, limit)
+        return read_named_blobs(self._db, after, limit)
 
     def blob_owners(self, hashes: list[str]) -> list[str]:
-        return read_blob_owners(self._db, self._blob_tables(), hashes)
-
-    def _blob_tables(self) -> list[str]:
-        return [table for table, since in BLOB_TABLES.items() if self.has_version(since)]
+        return read_blob_owners(self._db, hashes)
 
     def newest_time(self) -> int | None:
         """Returns the approximate wall time of the newest change in ms, or None for an empty
@@ -455,9 +429,7 @@ class RunQueries:
 
     def workers(self) -> list[WorkerView]:
         """Returns the newest session of each worker name."""
-        return read_workers(
-            self._db, self.has_version(SERVICE_VERSION), self.has_version(ELASTIC_VERSION)
-        )
+        return read_workers(self._db)
 
     def live_attempts(self, visible: Visible = ALL_NAMES) -> list[WorkerAttemptsView]:
         """Returns the attempts that have not ended, by worker."""

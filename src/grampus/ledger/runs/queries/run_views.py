@@ -13,14 +13,6 @@ from grampus.domain.flow.calls import DRIVER
 from grampus.domain.run import FINAL_RUN, RunState
 from grampus.domain.workflow import stores_arguments
 from grampus.ids import BACKFILL_PREFIX
-from grampus.ledger.apply_versions import (
-    DEADLINE_VERSION,
-    DYNAMIC_VERSION,
-    FLOW_VERSION,
-    RERUN_VERSION,
-    TRIAL_VERSION,
-    WARNING_VERSION,
-)
 from grampus.ledger.runs.gate import Gate
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.gate import read_gate, schedule_of_alone
@@ -79,16 +71,12 @@ class RunViews:
         """Returns the statement for the rows that `read` expects, for the current schema. The
         caller appends its conditions."""
         return _RUN.format(
-            trial="v.trial" if self._has_version(TRIAL_VERSION) else "0",
-            deadlines="NULL, NULL, NULL"
-            if not self._has_version(DEADLINE_VERSION)
-            else _RUN_DEADLINES.format(
-                name=_NAME if self._has_version(FLOW_VERSION) else "run.workflow"
-            ),
-            owner=_OWNER if self._has_version(FLOW_VERSION) else "NULL",
-            warned=_WARNED if self._has_version(WARNING_VERSION) else "0",
-            replaced=IS_REPLACED if self._has_version(RERUN_VERSION) else "0",
-            edits="edits" if self._has_version(FLOW_VERSION) else "0",
+            trial="v.trial",
+            deadlines=_RUN_DEADLINES.format(name=_NAME),
+            owner=_OWNER,
+            warned=_WARNED,
+            replaced=IS_REPLACED,
+            edits="edits",
         )
 
     def read(self, row: tuple[Any, ...], gates: dict[str, Gate]) -> RunView:
@@ -132,7 +120,7 @@ class RunViews:
     def _without_hidden(self, outcome: Outcome, run: str, workflow: str, version: int) -> Outcome:
         """Leaves out the task that stores arguments, which most dynamic runs never call."""
         sql = "SELECT 1 FROM call_history WHERE run = ?"
-        if not (self._has_version(DYNAMIC_VERSION) and self._db.value(sql, (run,))):
+        if not self._db.value(sql, (run,)):
             return outcome
         graph = self._graphs.get(self._db, workflow, version)
         if graph is None or not stores_arguments(graph.tasks[-1]):
@@ -148,7 +136,7 @@ class RunViews:
     def _cleaning(self, run: str, workflow: str, version: int) -> tuple[str, ...]:
         """Returns the cleanup tasks of a CANCELLING run that have not ended."""
         graph = self._graphs.get(self._db, workflow, version)
-        if graph is None or not graph.is_ruled or not self._has_version(FLOW_VERSION):
+        if graph is None or not graph.is_ruled:
             return ()
         if self._db.value("SELECT hard FROM run WHERE id = ?", (run,)):
             return ()

@@ -9,7 +9,6 @@ from msgspec.structs import replace
 from grampus.domain.access.visible import Visible
 from grampus.domain.schedules.schedule_names import find_schedule, name_range, workflow_of
 from grampus.domain.workflow import Schedule
-from grampus.ledger.apply_versions import KEPT_EVENT_VERSION
 from grampus.ledger.runs.dag_rows import count_room, read_last_run
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.workflows import read_pause_end
@@ -70,16 +69,10 @@ def read_event_starts(
     """Returns the outcomes of events for a schedule, beginning before the revision `before`, the
     newest first."""
     rows = db.query(
-        _EVENT.format(stage=", stage, grp" if _has_stages(db) else ", '', ''")
-        + " AND event < ? ORDER BY event DESC LIMIT ?",
+        _EVENT.format(stage=", stage, grp") + " AND event < ? ORDER BY event DESC LIMIT ?",
         (workflow, 2**62 if before is None else before, limit),
     )
     return [replace(_tick(row), kept=row[-2] == "kept", group=row[-1]) for row in rows]
-
-
-def _has_stages(db: Database) -> bool:
-    version: int = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-    return version >= KEPT_EVENT_VERSION
 
 
 def _count_kept(db: Database, name: str, schedule: Schedule) -> int:
@@ -89,7 +82,7 @@ def _count_kept(db: Database, name: str, schedule: Schedule) -> int:
         sql = "SELECT count(*) FROM kept_tick WHERE schedule = ? AND is_due = 0"
     else:
         return 0
-    return (db.value(sql, (name,)) or 0) if _has_stages(db) else 0
+    return db.value(sql, (name,)) or 0
 
 
 def has_event_starts_before(db: Database, before: int) -> bool:

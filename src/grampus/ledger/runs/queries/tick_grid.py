@@ -9,9 +9,8 @@ from typing import NamedTuple
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.run import RunState
 from grampus.domain.schedules.schedule_names import is_named, schedules_of, time_zone_of
-from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.queries.overview.grid import draw_grid
-from grampus.ledger.runs.queries.overview.overview import brief_columns
+from grampus.ledger.runs.queries.overview.overview import BRIEF_COLUMNS
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.replacements import IS_REPLACED
@@ -23,13 +22,13 @@ MAX_SEARCHED, MAX_EARLIER = 1_000, 20
 #: If more ticks in a row are skipped, they share a column, so that the runs stay in view.
 MAX_SKIPPED_COLUMNS = 5
 _OF_TICKS = f"""
-SELECT tick, schedule, version, {brief_columns(True)} FROM (
+SELECT tick, schedule, version, {BRIEF_COLUMNS} FROM (
     SELECT run AS id, schedule FROM run_tick WHERE workflow = ?1 AND tick IN (
         SELECT DISTINCT tick FROM run_tick WHERE workflow = ?1 ORDER BY tick DESC LIMIT ?2)
 ) CROSS JOIN run USING (id) WHERE {{only}}
 """
 _WITHOUT_TICK = f"""
-SELECT tick, '', version, {brief_columns(True)} FROM run
+SELECT tick, '', version, {BRIEF_COLUMNS} FROM run
 WHERE workflow = ?1 AND seq > coalesce((
     SELECT seq FROM run WHERE workflow = ?1 ORDER BY seq DESC LIMIT 1 OFFSET {MAX_SEARCHED}), -1)
 AND NOT EXISTS (SELECT 1 FROM run_tick t WHERE t.run = run.id) AND NOT {IS_REPLACED}
@@ -74,9 +73,6 @@ def read_tick_grid(
 ) -> TickGrid | None:
     """Returns None if the workflow isn't published and has no runs."""
     db = queries.database
-    if not queries.has_version(RERUN_VERSION):
-        grid = queries.grid(workflow, limit, visible)
-        return None if grid is None else TickGrid(grid, _read_details(queries, grid), {}, [])
     with db.transaction():
         columns = _read_columns(db, workflow, limit + 1, visible)
         current = [(runs[0].brief, runs[0].version) for runs in columns[:limit]]

@@ -10,7 +10,6 @@ from grampus.domain.flow.elements import task_index
 from grampus.domain.run import RunState
 from grampus.domain.run_warnings import MAX_WARNING_LENGTH
 from grampus.domain.workflow import Http, Sleep, Wait
-from grampus.ledger.apply_versions import WARNING_VERSION
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -43,8 +42,6 @@ def read_unsynced_tasks(
     queries: RunQueries, worker: str, folder: str, boot: str, since: int
 ) -> list[RunWarning]:
     """Returns a warning for each run with tasks that succeeded there from `since` on."""
-    if not queries.has_version(WARNING_VERSION):
-        return []
     by_run: dict[str, list[tuple[int, int, int]]] = {}
     for run, *attempt in list(queries.database.query(_ATTEMPTS, (boot, worker, folder, since))):
         by_run.setdefault(run, []).append(tuple(attempt))

@@ -15,7 +15,6 @@ from grampus.domain.schedules.window import (
     tick_sources,
 )
 from grampus.domain.workflow import Workflow
-from grampus.ledger.apply_versions import COVERAGE_VERSION, WINDOW_VERSION
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import RunView
@@ -33,10 +32,9 @@ def newest_version(queries: RunQueries, name: str) -> Workflow | None:
 def read_window(queries: RunQueries, run: str, workflow: Workflow, tick: int) -> Window:
     """Returns the window of a run, given its definition and its tick."""
     db, name = queries.database, ""
-    if queries.has_version(WINDOW_VERSION):
-        row = db.one("SELECT tz, start, schedule FROM run_window WHERE run = ?", (run,))
-        if row is not None:
-            return Window(tick, *row)
+    row = db.one("SELECT tz, start, schedule FROM run_window WHERE run = ?", (run,))
+    if row is not None:
+        return Window(tick, *row)
     if workflow.schedules:
         name = db.value("SELECT schedule FROM origin WHERE run = ?", (run,)) or ""
     return own_window(workflow, tick, name, partial(newest_version, queries))
@@ -44,7 +42,7 @@ def read_window(queries: RunQueries, run: str, workflow: Workflow, tick: int) ->
 
 def read_covered(queries: RunQueries, run: str, graph: Graph, window: Window) -> int | None:
     """Returns `tick.covered` of a run that has started; None if it can't read that value."""
-    if not (graph.can_read_covered and queries.has_version(COVERAGE_VERSION)):
+    if not graph.can_read_covered:
         return None
     sql = "SELECT covered FROM run_coverage WHERE run = ?"
     covered: int | None = queries.database.value(sql, (run,))
@@ -69,21 +67,16 @@ def read_started_workflow(
         version = queries.database.value(sql, (name,))
     if version is None or (graph := queries.graph(name, version)) is None:
         return None
-    workflow, is_passed = graph.workflow, queries.has_version(WINDOW_VERSION)
-    if is_passed:
-        window = passed_window(window, workflow)
-    else:
-        window = own_window(workflow, window.end, "", partial(newest_version, queries))
-    return StartedWorkflow(
-        name, version, workflow.params, window, is_passed, tested=workflow.tested_params
-    )
+    workflow = graph.workflow
+    window = passed_window(window, workflow)
+    return StartedWorkflow(name, version, workflow.params, window, tested=workflow.tested_params)
 
 
 def read_tick_sources(queries: RunQueries, workflow: Workflow, like: str = "") -> list[TickSource]:
     """Returns what determines the window of a run that a user starts. `like` is the full name of
     the schedule behind an earlier run that the new one resembles, or ""."""
     find = partial(newest_version, queries)
-    if like and workflow_of(like) != workflow.name and queries.has_version(WINDOW_VERSION):
+    if like and workflow_of(like) != workflow.name:
         other = find(workflow_of(like))
         if other is not None and like in schedules_of(other):
             workflow = other

@@ -12,7 +12,6 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.access.visible import Visible
-from grampus.ledger.apply_versions import SERVICE_VERSION, TRIAL_VERSION
 from grampus.ledger.runs.queries.overview.overview import read_history
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.workflows import read_pause_end
@@ -70,7 +69,7 @@ def search_workflows(
 ) -> SearchResult:
     """Returns the matches from `offset` on. Those whose name matches come first."""
     db, text = queries.database, search.text.strip().casefold()
-    listed = "w.has_endpoint = 0" if queries.has_version(SERVICE_VERSION) else "1"
+    listed = "w.has_endpoint = 0"
     rows = db.query(
         "SELECT w.name, w.paused, v.content FROM workflow w JOIN workflow_version v"
         " ON v.name = w.name AND v.version = w.version"
@@ -94,7 +93,7 @@ def search_workflows(
         FoundWorkflow(
             name=name, paused=paused, description=found.description, tags=found.tags,
             owners=found.owners, tasks=tasks, schedules=queries.schedules_of(name),
-            history=read_history(db, name, queries.has_version(TRIAL_VERSION), visible),
+            history=read_history(db, name, visible),
             paused_until=read_pause_end(db, "workflow", name) if paused else None,
         )
         for _, name, paused, found, tasks in matches[offset : offset + limit]

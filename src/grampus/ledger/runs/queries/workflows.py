@@ -6,7 +6,6 @@ from typing import Any, Literal
 
 from grampus.domain.access.visible import Visible
 from grampus.domain.definition.labels import Labels
-from grampus.ledger.apply_versions import PAUSE_END_VERSION
 from grampus.ledger.labels.rows import only_labeled
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.views import VersionView, WorkflowView
@@ -41,7 +40,6 @@ def read_workflows(
     db: Database,
     graphs: GraphCache,
     trial: str,
-    services: bool,
     limit: int,
     after: str,
     visible: Visible,
@@ -49,7 +47,7 @@ def read_workflows(
 ) -> list[WorkflowView]:
     """Returns the newest versions of workflows by name, beginning after the name `after`. Excludes
     services if `services` is true, which requires their schema."""
-    only = " AND w.has_endpoint = 0" if services else ""
+    only = " AND w.has_endpoint = 0"
     only += f" AND {visible.sql('w.name')}{only_labeled(labels, 'w.name')}"
     rows = db.query(
         _WORKFLOW.format(trial=trial)
@@ -93,8 +91,6 @@ def _view(db: Database, graphs: GraphCache, row: tuple[Any, ...]) -> WorkflowVie
 
 def read_pause_end(db: Database, table: Literal["schedule", "workflow"], name: str) -> int | None:
     """Returns when the pause of a schedule or a workflow ends by itself."""
-    if db.value("SELECT value FROM meta WHERE key = 'apply_version'") < PAUSE_END_VERSION:
-        return None
     key = "name" if table == "workflow" else "workflow"
     until: int | None = db.value(f"SELECT paused_until FROM {table} WHERE {key} = ?", (name,))
     return until

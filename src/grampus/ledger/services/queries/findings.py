@@ -12,7 +12,6 @@ from grampus.domain.service import (
     is_compared,
     why_unchecked,
 )
-from grampus.ledger.apply_versions import FINDINGS_VERSION, PREFLIGHT_VERSION
 from grampus.ledger.models.rejections import Definitions
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.findings import list_findings
@@ -27,7 +26,7 @@ class Unscored(Struct, frozen=True):
 
 def read_findings(queries: RunQueries, name: str) -> list[str]:
     """Returns what is known about the newest revision of a model service, as single sentences."""
-    row = queries.has_version(PREFLIGHT_VERSION) and queries.database.one(
+    row = queries.database.one(
         "SELECT version, first, preflight, step_since FROM service WHERE name = ?", (name,)
     )
     if not row:
@@ -51,14 +50,8 @@ def has_findings(queries: RunQueries, preflight: Preflight) -> bool:
     return bool(list_findings(queries.database, preflight.service, version, since))
 
 
-def can_record_findings(queries: RunQueries) -> bool:
-    return queries.has_version(FINDINGS_VERSION)
-
-
 def list_unscored(queries: RunQueries) -> list[Unscored]:
     """Returns the live versions without a score. Only the manifest says which have a holdout."""
-    if not queries.has_version(FINDINGS_VERSION):
-        return []
     ledger, found = Definitions.of(queries), []
     for name, live, token_number in ledger.db.query(
         "SELECT name, live, token_number FROM service WHERE live AND NOT stopped ORDER BY name"

@@ -17,7 +17,6 @@ from grampus.domain.workbench import (
     group_of,
     setup_in,
 )
-from grampus.ledger.apply_versions import SERVICE_VERSION
 from grampus.ledger.keys.limits import end_of_prefix
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -52,8 +51,6 @@ class InterpreterView(Struct, frozen=True):
 
 def list_interpreters(queries: RunQueries) -> list[InterpreterView]:
     """Returns all interpreters that have not ended, oldest first."""
-    if not queries.has_version(SERVICE_VERSION):
-        return []
     marks = ", ".join("?" * len(_LIVE))
     rows = queries.database.query(
         f"{_INTERPRETER} WHERE r.state IN ({marks}) AND r.workflow >= ? AND r.workflow < ?"
@@ -65,16 +62,12 @@ def list_interpreters(queries: RunQueries) -> list[InterpreterView]:
 
 def read_interpreter(queries: RunQueries, run: str) -> InterpreterView | None:
     """Returns the interpreter with this run, even after its end. Returns None if there is none."""
-    if not queries.has_version(SERVICE_VERSION):
-        return None
     row = queries.database.one(f"{_INTERPRETER} WHERE r.id = ?", (run,))
     return None if row is None or not row[1].startswith(INTERPRETER) else _view(row)
 
 
 def sessions_by_key(queries: RunQueries) -> dict[bytes, int]:
     """Returns the worker session behind each key of an interpreter."""
-    if not queries.has_version(SERVICE_VERSION):
-        return {}
     sql = "SELECT key, session FROM endpoint WHERE key >= ? AND key < ?"
     return dict(queries.database.query(sql, (INTERPRETER_KEYS, end_of_prefix(INTERPRETER_KEYS))))
 

@@ -9,7 +9,6 @@ from msgspec import Struct
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.service import PENDING, WAIVED, holdout_workflow, is_replayed
 from grampus.ids import next_run_id, run_id_of_key
-from grampus.ledger.apply_versions import FINDINGS_VERSION, PREFLIGHT_VERSION
 from grampus.ledger.models.rejections import Definitions, model_text
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.models import is_scored_in_run
@@ -76,8 +75,6 @@ def _key(service: str, version: int, since: int) -> str:
 
 def list_needless_gates(queries: RunQueries) -> list[tuple[str, str]]:
     """Returns the unfinished runs of gates whose preflight has ended, each with its service."""
-    if not queries.has_version(PREFLIGHT_VERSION):
-        return []
     db = queries.database
     runs = db.query(
         "SELECT id, request FROM run WHERE state IN ('QUEUED', 'RUNNING', 'PAUSED')"
@@ -99,10 +96,7 @@ def read_pending_keys(queries: RunQueries) -> set[str]:
 
 
 def list_preflights(queries: RunQueries) -> list[Preflight]:
-    if not queries.has_version(PREFLIGHT_VERSION):
-        return []
     ledger, found = Definitions.of(queries), []
-    has_holdouts = queries.has_version(FINDINGS_VERSION)
     for name, live, version, step, since, token_number in ledger.db.query(
         "SELECT name, live, version, step, step_since, token_number FROM service"
         " WHERE preflight = ? AND NOT stopped AND replicas ORDER BY name",
@@ -116,7 +110,7 @@ def list_preflights(queries: RunQueries) -> list[Preflight]:
                     step, since, token_number, is_replayed(before, after), after.service.gate or "",
                     after.service.compares, after.service.max_disagreement,
                     is_recorded=bool(before.service and before.service.record),
-                    is_scored_in_run=has_holdouts and is_scored_in_run(ledger.db, before, after),
+                    is_scored_in_run=is_scored_in_run(ledger.db, before, after),
                 )
             )  # fmt: skip
     return found
@@ -144,8 +138,6 @@ def _find_manifest(ledger: Definitions, name: str, version: int) -> str:
 
 def list_live_models(queries: RunQueries) -> list[LiveModel]:
     """Returns the model that each service serves, or will serve first."""
-    if not queries.has_version(PREFLIGHT_VERSION):
-        return []
     ledger = Definitions.of(queries)
     return [
         LiveModel(name, version, manifest, bool(embeds))
@@ -193,7 +185,7 @@ def describe_scoring(queries: RunQueries, model: str, visible: Visible = ALL_NAM
 
 def is_held(queries: RunQueries, name: str, version: int) -> bool:
     """Returns True if replicas of a version get only the requests that name it."""
-    row = queries.has_version(PREFLIGHT_VERSION) and queries.database.one(
+    row = queries.database.one(
         "SELECT live, version = ?1 AND preflight = ?2, embeds FROM service"
         " WHERE name = ?3 AND live NOT IN (0, ?1)",
         (version, PENDING, name),
@@ -217,7 +209,7 @@ def checks_answers(queries: RunQueries, name: str, version: int) -> bool:
 
 def compares_answers(queries: RunQueries, name: str, version: int) -> bool:
     """Returns True if a version can be rejected for its answers."""
-    is_waived = queries.has_version(PREFLIGHT_VERSION) and queries.database.value(
+    is_waived = queries.database.value(
         "SELECT 1 FROM service WHERE name = ? AND version = ? AND preflight = ?",
         (name, version, WAIVED),
     )

@@ -3,12 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.service import drain_time
-from grampus.ledger.apply_versions import (
-    ERRORS_VERSION,
-    PROBATION_VERSION,
-    RETIRING_VERSION,
-    SCALING_VERSION,
-)
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.queries.preflights import checks_answers, compares_answers
 from grampus.ledger.services.queries.second_opinions import (
@@ -39,9 +33,7 @@ ORDER BY p.service, p.version
 
 def list_retiring(queries: RunQueries) -> list[RetiringReplica]:
     """Returns the replicas that get no new requests, and end after their open ones."""
-    if not queries.has_version(SCALING_VERSION):
-        return []
-    ends_for = "p.ends_for" if queries.has_version(RETIRING_VERSION) else "NULL"
+    ends_for = "p.ends_for"
     found = []
     for name, run, since, version, why in queries.database.query(
         _RETIRING.format(ends_for=ends_for)
@@ -55,8 +47,6 @@ def list_retiring(queries: RunQueries) -> list[RetiringReplica]:
 
 def list_watched(queries: RunQueries) -> list[WatchedService]:
     """Returns the users' services that should answer requests."""
-    if not queries.has_version(ERRORS_VERSION):
-        return []
     rows = queries.database.query(_WATCHED)
     return [
         WatchedService(
@@ -68,8 +58,6 @@ def list_watched(queries: RunQueries) -> list[WatchedService]:
 
 def list_probations(queries: RunQueries) -> list[Probation]:
     """Returns the versions with steps that haven't had enough requests yet."""
-    if not queries.has_version(PROBATION_VERSION):
-        return []
     found = []
     for name, version, previous, is_live, is_settled in queries.database.query(_PROBATIONS):
         if not is_live and has_repeated_steps(queries, name, version):

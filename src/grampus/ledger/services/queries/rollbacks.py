@@ -6,7 +6,6 @@ from collections.abc import Iterable
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.workflow import Workflow
-from grampus.ledger.apply_versions import MODEL_VERSION
 from grampus.ledger.models.rejections import Definitions, list_rejections, serve_of
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -23,8 +22,6 @@ from grampus.ledger.services.withdrawn.targets import (
 def read_rollback_plan(queries: RunQueries, name: str) -> RollbackPlanView | None:
     """Returns what a rollback of a service would do; None before apply version 8."""
     ledger = Definitions.of(queries)
-    if not ledger.has_rollbacks:
-        return None
     with ledger.db.transaction():
         plan = plan_rollback(ledger, name)
         if isinstance(plan, Refusal):
@@ -46,8 +43,6 @@ def read_rejections(
     queries: RunQueries, visible: Visible = ALL_NAMES
 ) -> dict[tuple[str, str], str]:
     """Returns why batch jobs do not get the version of an alias, by model and alias."""
-    if not queries.has_version(MODEL_VERSION):
-        return {}
     with queries.database.transaction():
         found = list_rejections(Definitions.of(queries))
     hidden = "a service that you can't see has rejected it"
@@ -61,8 +56,6 @@ def explain_unchanged(queries: RunQueries, workflow: Workflow) -> str:
     """Returns the rollback or rejection because of which applying a service has changed nothing,
     or ""."""
     ledger, action = Definitions.of(queries), serve_of(workflow)
-    if not ledger.has_rollbacks:
-        return ""
     with ledger.db.transaction():
         if action is not None and (action.alias or action.version is None):
             newest = "SELECT max(version) FROM model_version WHERE model = ?"

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from grampus.domain.service import WORKBENCH
 from grampus.domain.workbench import NOTEBOOK_SERVER_SCALING
-from grampus.ledger.apply_versions import SCALING_VERSION
 from grampus.ledger.models.rejections import model_text
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.plan import MAX_CRASHES
@@ -25,8 +24,6 @@ WHERE p.service = ? AND p.stopping IS NULL
 
 def list_scaled(queries: RunQueries, only: str = "") -> list[ScaledService]:
     """Returns the services that follow their load, or `only` the one with this name."""
-    if not queries.has_version(SCALING_VERSION):
-        return []
     db, found = queries.database, []
     rows = db.query(f"{_SCALED} AND name = ?", (only,)) if only else db.query(_SCALED)
     for name, version, wanted, reason, updating, failing, token_number in rows:

@@ -17,14 +17,6 @@ from grampus.domain.service import EXPOSED, ReplicaState, revision_text
 from grampus.domain.workbench import is_interpreter, setup_in
 from grampus.domain.workflow import Task
 from grampus.ledger.access.queries import has_users
-from grampus.ledger.apply_versions import (
-    ERRORS_VERSION,
-    MODEL_VERSION,
-    PREFLIGHT_VERSION,
-    ROLLBACK_VERSION,
-    SCALING_VERSION,
-    SERVICE_VERSION,
-)
 from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.models.followed import (
     explain_unfollowed,
@@ -58,11 +50,10 @@ from grampus.ledger.services.steps import share_of
 
 _SERVICE = """
 SELECT name, version, live, replicas, stopped, updating, failing, applied_at, token_number,
-    {step}, {errors}
+    step, step_since, paused, rejected, errors
 FROM service
 """
 #: Columns for `step` in these statements, and their replacement for ledgers without steps.
-_STEP, _NO_STEP = "step, step_since, paused, rejected", "0, 0, 0, NULL"
 #: `a` is the last attempt, `s` its worker, `b` the attempt before it.
 _REPLICA = """
 SELECT p.service, p.run, p.version, p.outdated, p.stopping, r.reason, r.created, t.state, t.reason,
@@ -108,13 +99,6 @@ FROM service v WHERE v.step AND v.updating AND NOT v.stopped ORDER BY v.name
 """
 
 
-def _service_sql(queries: RunQueries) -> str:
-    return _SERVICE.format(
-        step=_STEP if queries.has_version(MODEL_VERSION) else _NO_STEP,
-        errors="errors" if queries.has_version(ERRORS_VERSION) else "NULL",
-    )
-
-
 class _Shared(NamedTuple):
     """What is read once for all services."""
 
@@ -139,24 +123,20 @@ def _read_shared(queries: RunQueries) -> _Shared:
 
 def list_services(queries: RunQueries) -> list[ServiceView]:
     """Returns all services by name. Services of Grampus itself have a dot in their names."""
-    if not queries.has_version(SERVICE_VERSION):
-        return []
     db = queries.database
     with db.transaction():
         rows = db.query(f"{_REPLICA} ORDER BY p.service, r.seq DESC")
         members = {name: list(group) for name, group in groupby(rows, lambda row: row[0])}
-        rows = db.query(f"{_service_sql(queries)} ORDER BY name")
+        rows = db.query(f"{_SERVICE} ORDER BY name")
         shared = _read_shared(queries)
         return [_service(queries, row, members.get(row[0], []), shared) for row in rows]
 
 
 def read_service(queries: RunQueries, name: str) -> ServiceView | None:
     """Returns the service with its members, or None."""
-    if not queries.has_version(SERVICE_VERSION):
-        return None
     db = queries.database
     with db.transaction():
-        row = db.one(f"{_service_sql(queries)} WHERE name = ?", (name,))
+        row = db.one(f"{_SERVICE} WHERE name = ?", (name,))
         if row is None:
             return None
         replicas = db.query(f"{_REPLICA} WHERE p.service = ? ORDER BY r.seq DESC", (name,))
@@ -165,8 +145,6 @@ def read_service(queries: RunQueries, name: str) -> ServiceView | None:
 
 def _rejections(queries: RunQueries) -> dict[str, str]:
     """Returns why services do not serve the version of their alias, by service."""
-    if not queries.has_version(MODEL_VERSION):
-        return {}
     ledger = Definitions.of(queries)
     found = {each.service: each.text for each in list_rejections(ledger)}
     for user in list_model_users(queries) if has_users(queries) else ():
@@ -179,11 +157,9 @@ def _rejections(queries: RunQueries) -> dict[str, str]:
 
 def list_endpoints(queries: RunQueries) -> list[EndpointView]:
     """Returns all endpoints that answer and are in use."""
-    if not queries.has_version(SERVICE_VERSION):
-        return []
     found = []
-    step_sql = _ENDPOINT_STEP if queries.has_version(MODEL_VERSION) else "0"
-    staying = "AND p.leaving IS NULL" if queries.has_version(SCALING_VERSION) else ""
+    step_sql = _ENDPOINT_STEP
+    staying = "AND p.leaving IS NULL"
     for row in queries.database.query(_ENDPOINT.format(step=step_sql, staying=staying)):
         (
             run, workflow, its_version, version, params, worker, silent, session, n, port, relay,
@@ -221,8 +197,6 @@ def list_endpoints(queries: RunQueries) -> list[EndpointView]:
 
 def list_model_users(queries: RunQueries) -> list[ModelUserView]:
     """Returns the services that answer requests with a model, by name."""
-    if not queries.has_version(SERVICE_VERSION):
-        return []
     found, ledger = [], Definitions.of(queries)
     scaled = {each.name for each in list_scaled(queries)}
     for name, version, live, runs in queries.database.query(
@@ -247,8 +221,6 @@ def _model_of(task: Task) -> int:
 
 def list_updates(queries: RunQueries) -> list[UpdateInStep]:
     """Returns the unfinished updates in steps."""
-    if not queries.has_version(MODEL_VERSION):
-        return []
     found = []
     for name, version, live, step, since, paused, answers_since in queries.database.query(_UPDATE):
         graph = queries.graph(name, version)
@@ -264,7 +236,6 @@ def list_updates(queries: RunQueries) -> list[UpdateInStep]:
         found.append(
             UpdateInStep(
                 name, version, live, step, since, bool(paused), rules, began, compares,
-                has_old_servers=not queries.has_version(PREFLIGHT_VERSION),
                 has_second_opinions=has_second_opinions(queries, name, version),
                 is_repeated=is_repeated, awaits_live=live_since is None,
             )
@@ -274,8 +245,6 @@ def list_updates(queries: RunQueries) -> list[UpdateInStep]:
 
 def list_wanted(queries: RunQueries) -> dict[str, Wanted]:
     """Returns the requested number of replicas of each service; None for a stopped service."""
-    if not queries.has_version(SERVICE_VERSION):
-        return {}
     rows = queries.database.query("SELECT name, replicas, stopped FROM service ORDER BY name")
     fixed = {name: None if stopped else replicas for name, replicas, stopped in rows}
     return fixed | {each.name: each for each in list_scaled(queries)}
@@ -357,7 +326,7 @@ def _show_leaving(row: tuple[Any, ...], leaving: dict[str, int]) -> tuple[Any, .
 
 
 def _rolled_back(queries: RunQueries, name: str, version: int) -> RolledBackView | None:
-    row = queries.has_version(ROLLBACK_VERSION) and queries.database.one(
+    row = queries.database.one(
         "SELECT change, at, author FROM service_withdrawn WHERE service = ? AND restored = ?",
         (name, version),
     )

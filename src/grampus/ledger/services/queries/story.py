@@ -7,7 +7,6 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from grampus.domain.run import AttemptState
-from grampus.ledger.apply_versions import SERVICE_VERSION
 from grampus.ledger.runs.events import (
     AttemptFinished,
     AttemptStarted,
@@ -35,8 +34,6 @@ def read_service_story(queries: RunQueries, name: str, limit: int) -> list[Servi
     """Returns the newest lines of the story, in the order of their time. Returns None if there is
     no such service."""
     db = queries.database
-    if not queries.has_version(SERVICE_VERSION):
-        return None
     with db.transaction():
         first = db.value("SELECT first FROM service WHERE name = ?", (name,))
         if first is None:

@@ -62,9 +62,6 @@ class UpdateInStep(Struct, frozen=True):
     began: int | None
     #: Whether refused requests and empty outputs count against the next version.
     compares_answers: bool = False
-    #: True until all servers are upgraded. Some gateways may then report no misses, and `finish`
-    #: can't override a rejection.
-    has_old_servers: bool = False
     #: True if the gateway may ask the live version about what the next one refuses.
     has_second_opinions: bool = False
     #: True if the version has come back to this step from its probation, and then whether the live

@@ -31,9 +31,7 @@ def find_hold(ledger: Definitions, workflow: Workflow) -> str:
     """Returns why applying this definition changes nothing, or "". It has the number of its model
     version filled in."""
     name = workflow.name
-    row = ledger.has_rollbacks and ledger.db.one(
-        "SELECT version, live, rejected FROM service WHERE name = ?", (name,)
-    )
+    row = ledger.db.one("SELECT version, live, rejected FROM service WHERE name = ?", (name,))
     if not row:
         return ""
     version, live, rejected = row

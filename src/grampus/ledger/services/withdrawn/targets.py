@@ -147,7 +147,7 @@ def find_alias_target(ledger: Definitions, model: str, alias: str) -> int | None
     """Returns the version to which a rollback moves an alias, or None. That is the one that a
     service has kept, otherwise the one that the alias named before."""
     current = ledger.named_by(model, alias)
-    if current is None or not ledger.has_rollbacks:
+    if current is None:
         return None
     for follower in list_followers(ledger, model, alias):
         kept = follower.serving

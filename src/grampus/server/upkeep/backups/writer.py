@@ -12,7 +12,6 @@ from pathlib import Path
 from grampus.domain.datasets.records import SUFFIX
 from grampus.domain.scalars.size import describe_size
 from grampus.errors import Refused
-from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.backup import Contents
 from grampus.ledger.bucket.queries import find_objects
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -153,9 +152,8 @@ def _copy_file(source: Path, target: Path, pace: Pace) -> None:
 def _leave_out_records(path: Path) -> None:
     """A backup would keep recorded requests beyond their `keep`. Only blobs contain them."""
     with closing(Database.open(path)) as copy:
-        if RunQueries(copy, GraphCache()).has_version(DATASET_VERSION):
-            for table in ("dataset_version", "dataset_blob"):
-                copy.execute(f"DELETE FROM {table} WHERE name GLOB ?", (f"*{SUFFIX}",))
+        for table in ("dataset_version", "dataset_blob"):
+            copy.execute(f"DELETE FROM {table} WHERE name GLOB ?", (f"*{SUFFIX}",))
         copy.execute("PRAGMA journal_mode = DELETE")
 
 

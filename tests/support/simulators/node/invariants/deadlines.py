@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import DEADLINE_VERSION
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.graph_cache import GraphCache
 
@@ -12,8 +11,6 @@ def check_deadlines(ledger: Ledger) -> None:
 
     Only missing reports are errors. A run that was in time may have been reported as late, because
     the clock was wrong at that moment."""
-    if ledger.apply_version < DEADLINE_VERSION:
-        return
     db, graphs = ledger.database, GraphCache()
     for run, workflow, version, state, started, due, late in db.query(
         "SELECT r.id, r.workflow, r.version, r.state, r.started, d.due, d.late"

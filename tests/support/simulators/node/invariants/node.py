@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.run import FINAL_RUN, FINAL_TASK, AttemptState
-from grampus.ledger.apply_versions import FLOW_VERSION
 from grampus.ledger.keys.values import KeysChanged
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs import events
@@ -260,8 +259,7 @@ def check_end(ledger: Ledger) -> None:
     assert db.query("SELECT session, n FROM attempt WHERE ended IS NULL") == []
     assert db.query("SELECT id FROM session WHERE ended IS NULL AND busy != 0") == []
     assert db.query("SELECT id FROM run WHERE remaining != 0") == []
-    if ledger.apply_version >= FLOW_VERSION:
-        assert db.query("SELECT run, idx FROM work") == [], "a decision is left that nobody needs"
+    assert db.query("SELECT run, idx FROM work") == [], "a decision is left that nobody needs"
 
 
 def equal_to_replay(ledger: Ledger, entries: list[tuple[int, list[bytes]]]) -> None:

@@ -14,7 +14,6 @@ from grampus.domain.definition.polling import looking_limit
 from grampus.domain.flow.calls import CLEANUP_MS, DRIVER
 from grampus.domain.flow.elements import MAX_PLACES, element_index, element_number, task_index
 from grampus.domain.run import FINAL_TASK, RunState, TaskState
-from grampus.ledger.apply_versions import PARKING_VERSION
 from grampus.ledger.runs.apply.calls.suspension import forget_parking, wake
 from grampus.ledger.runs.apply.flow import End
 from grampus.ledger.runs.apply.maps import MAX_FAILURE_EVENTS, OPEN
@@ -233,8 +232,7 @@ class OpenMaps:
             self._end_element(element, TaskState.CANCELLED, reason)
         elif task_index(element) in self._graph.starts:
             mark_passing(self._tx, self._row)
-            if self._tx.version >= PARKING_VERSION:
-                self._tx.emit(SubRunUnwanted, at=self._at, keep=False, run=self._run)
+            self._tx.emit(SubRunUnwanted, at=self._at, keep=False, run=self._run)
         else:
             self.stop_attempt(element, reason)
 
@@ -298,8 +296,6 @@ class OpenMaps:
 
     def _last_end(self, task: int) -> int | None:
         """Returns when the last call of a task has ended. Earlier versions record the run's end."""
-        if self._tx.version < PARKING_VERSION:
-            return None
         ended: int | None = self._db.value(
             "SELECT max(ended) FROM element WHERE run = ? AND idx >= ? AND idx < ?",
             (self._run, element_index(task, 0), element_index(task + 1, 0)),

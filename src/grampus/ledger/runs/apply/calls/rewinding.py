@@ -12,7 +12,6 @@ from typing import NamedTuple
 from grampus.domain.flow.calls import DRIVER
 from grampus.domain.flow.elements import element_index, task_index
 from grampus.domain.run import TaskState
-from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.apply.rows.booking_rows import delete_of_elements
 from grampus.ledger.runs.apply.rows.partial_rows import delete_partials
 from grampus.ledger.runs.apply.rows.rerun_rows import unlink_children
@@ -51,7 +50,7 @@ def rewind(tx: RunTransaction, run: str, graph: Graph, cut: Cut) -> list[str]:
             again.append(element)
             db.execute("DELETE FROM output WHERE run = ? AND task = ?", (run, element))
     delete_partials(tx, run, again)
-    if tx.version >= RERUN_VERSION and (cut.elements or cut.position < 0):
+    if cut.elements or cut.position < 0:
         db.execute("DELETE FROM rerun_offer WHERE run = ?", (run,))  # They are all downstream now.
     for element in sorted(cut.elements):
         unlink_children(tx, run, element)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from grampus.domain.flow.calls import DRIVER
 from grampus.domain.flow.parking import SUSPENDED, Parked
 from grampus.domain.run import TaskState
-from grampus.ledger.apply_versions import PARKING_VERSION
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, make_ready
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import ReportAttempt
@@ -15,7 +14,7 @@ from grampus.ledger.runs.graph import Graph
 
 def is_suspension(tx: RunTransaction, report: ReportAttempt, row: RunRow) -> bool:
     """Returns True if a driver has exited because it was told to."""
-    if tx.version < PARKING_VERSION or SUSPENDED not in report.exception or row.hard:
+    if SUSPENDED not in report.exception or row.hard:
         return False
     sql = (
         "SELECT p.state FROM attempt a JOIN parked_driver p ON p.run = a.run AND p.token = a.token"
@@ -42,7 +41,7 @@ def suspend(tx: RunTransaction, at: int, row: RunRow, graph: Graph) -> None:
 def wake(tx: RunTransaction, at: int, row: RunRow, graph: Graph) -> None:
     """Makes the driver READY if it is suspended."""
     sql = "SELECT state FROM parked_driver WHERE run = ?"
-    if tx.version < PARKING_VERSION or tx.db.value(sql, (row.id,)) != Parked.SUSPENDED:
+    if tx.db.value(sql, (row.id,)) != Parked.SUSPENDED:
         return
     sql = "UPDATE parked_driver SET state = ?, due = NULL WHERE run = ?"
     tx.db.execute(sql, (Parked.WOKEN, row.id))
@@ -54,5 +53,4 @@ def wake(tx: RunTransaction, at: int, row: RunRow, graph: Graph) -> None:
 
 
 def forget_parking(tx: RunTransaction, run: str) -> None:
-    if tx.version >= PARKING_VERSION:
-        tx.db.execute("DELETE FROM parked_driver WHERE run = ?", (run,))
+    tx.db.execute("DELETE FROM parked_driver WHERE run = ?", (run,))

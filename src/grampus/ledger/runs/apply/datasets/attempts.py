@@ -15,12 +15,6 @@ from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState
-from grampus.ledger.apply_versions import (
-    COMPRESSION_VERSION,
-    DATASET_FLOW_VERSION,
-    PARTITION_VERSION,
-    RELOAD_VERSION,
-)
 from grampus.ledger.runs.apply.datasets.dated_partitions import warn_of_later_dates
 from grampus.ledger.runs.apply.datasets.handing_on import leave, record_seen
 from grampus.ledger.runs.apply.datasets.named_partitions import (
@@ -100,7 +94,7 @@ def give_versions(
     for name in graph.wholly_written(index):
         db.execute("INSERT INTO dataset_writer VALUES (?, ?, ?, ?)", (name, trial, *attempt))
     for name in sorted(task.writes):
-        if round > 1 and tx.version >= RELOAD_VERSION:
+        if round > 1:
             _withdraw_order_warning(tx, run, index, name)
         key = _select(tx, run, graph, index, latest_key(db, name, line))
         _record_use(tx, run, index, key, (round, at, 1, *attempt))
@@ -120,7 +114,7 @@ def give_versions(
             _record_use(tx, run, reader, key, (round, at, 0, 0, 0))
             if graph.workflow.data_rules:
                 link_named_partitions(tx, run, reader, key)
-            elif tx.version >= PARTITION_VERSION:
+            else:
                 record_view(tx, run, graph, reader, key)
 
 
@@ -142,7 +136,7 @@ def _select(
     levels, choice = read_levels(tx.db, tx.find_graph, run, index), None
     if graph.workflow.data_rules and not writes and read_shape(tx.db, latest):
         choice = Choice(latest)  # Rule 1 of `format: 3`.
-    elif tx.version >= RELOAD_VERSION and not writes:
+    elif not writes:
         choice = choose_from_snapshot(tx, levels, latest.name)
     key, warning = choice or choose(tx.db, Inputs(tx.db, levels), latest, writes=writes)
     if key.version and not writes:
@@ -178,8 +172,7 @@ def _keeps_version(
             add_warning(tx, run, text, index=reader)
         return False
     sql = "SELECT 1 FROM element WHERE run = ?1 AND idx >= ? AND idx < ? AND state = 'SUCCEEDED'"
-    if tx.version >= DATASET_FLOW_VERSION:  # A map that starts over still has its old elements.
-        sql += f" AND round >= (SELECT since FROM map WHERE run = ?1 AND idx = {reader})"
+    sql += f" AND round >= (SELECT since FROM map WHERE run = ?1 AND idx = {reader})"
     has_results = reader in graph.maps and db.one(
         sql,
         (run, element_index(reader, 0), element_index(reader + 1, 0)),
@@ -208,8 +201,7 @@ def inherit_versions(tx: RunTransaction, at: int, run: str, graph: Graph, source
         for name in sorted(task.reads) if task.name in before.index else ():
             if key := read_given(tx.db, source, before.index[task.name], name):
                 _record_use(tx, run, index, key, (0, at, 0, 0, 0))
-                if tx.version >= PARTITION_VERSION:
-                    copy_view(tx.db, (source, before.index[task.name]), run, index)
+                copy_view(tx.db, (source, before.index[task.name]), run, index)
 
 
 def release_datasets(tx: RunTransaction, session: int, n: int) -> None:
@@ -233,7 +225,7 @@ def why_no_commit(
         )
         if use is None:
             return f"its worker did not report what it has written to dataset {name}"
-        if tx.version >= PARTITION_VERSION and (why := why_bad_offer(tx, report, run, index, name)):
+        if why := why_bad_offer(tx, report, run, index, name):
             return why
         if not _is_holder(tx, report, run, graph, index, name):
             if why := _why_too_late(tx, run, graph, index, VersionKey(name, *use[:2])):
@@ -276,7 +268,7 @@ def check_report(
     if report.state == AttemptState.SUCCEEDED:
         if why := why_no_commit(tx, report, run, graph, index):
             return replace(report, state=AttemptState.FAILED, error=why, output=None)
-    elif report.error == WORKER_TOO_OLD and tx.version >= COMPRESSION_VERSION:
+    elif report.error == WORKER_TOO_OLD:
         if report.exit is None and needed_by_datasets(tx.db, graph.datasets_of(index)):
             return replace(report, state=AttemptState.CANCELLED)  # It waits for a newer one.
     elif damage := find_damage(report.error):
@@ -312,7 +304,7 @@ def commit_changes(
             report.at, task.keep, change.added, run, graph.workflow.name, graph.label(index),
             attempt, worker,
         )  # fmt: skip
-        if tx.version >= PARTITION_VERSION and (commit := take_offer(db, report, name, line)):
+        if commit := take_offer(db, report, name, line):
             base = latest_key(db, name, line)  # Writers of other partitions may have come between.
             warn_of_later_dates(tx, run, index, commit)
             wrote = add_partitions(tx, commit, source)
@@ -321,7 +313,7 @@ def commit_changes(
             wrote = add_version(tx, name, line, change.content, blobs, source)
         sql = f"UPDATE dataset_use SET wrote = ?, change = NULL WHERE {_CURRENT}"
         db.execute(sql, (WROTE_DRAFT if wrote and is_draft(line) else wrote, *key))
-        if tx.version >= DATASET_FLOW_VERSION and base is not None:
+        if base is not None:
             left = base if wrote is None else VersionKey(name, line, wrote)
             leave(tx, run, index, left, base)
             sql = "DELETE FROM dataset_shortage WHERE name = ? RETURNING 1"

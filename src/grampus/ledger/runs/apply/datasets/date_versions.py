@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, RELOAD_VERSION
 from grampus.ledger.runs.apply.datasets.handing_on import RUN_HISTORY
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.inputs import END, SKIPPED, Input, Inputs, read_levels
@@ -49,10 +48,10 @@ def hand_on(
     """Records the versions behind the success of `used`, which is a run's workflow or task.
     With `as_whole`, it is any part of an atomic run, and gets all that this has published."""
     db, task = tx.db, "" if as_whole else used.partition("/")[2]
-    any_row = _ANY_DATASET + (_OR_SKIP if tx.version >= RELOAD_VERSION else "")
-    if tx.version < DATASET_FLOW_VERSION or not db.one(f"{any_row} LIMIT 1"):
+    any_row = _ANY_DATASET + _OR_SKIP
+    if not db.one(f"{any_row} LIMIT 1"):
         return
-    earlier = _read_own(tx, used, tick) if tx.version >= RELOAD_VERSION else {}
+    earlier = _read_own(tx, used, tick)
     reloads = db.query(_RELOADED, (used, tick, workflow_of(used))) if earlier else []
     db.execute(
         "DELETE FROM tick_version WHERE used = ? AND date = ? AND (schedule = ? OR ?)",

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, PARTITION_VERSION, RELOAD_VERSION
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import find_atomic
@@ -98,7 +97,7 @@ def record_seen(tx: RunTransaction, levels: list[Level], name: str, version: int
 
 def warn_if_unwritten(tx: RunTransaction, run: str, graph: Graph, index: int) -> None:
     """Call it when a user sets a task to SUCCEEDED that hasn't."""
-    for name in sorted(graph.task(index).writes) if tx.version >= DATASET_FLOW_VERSION else ():
+    for name in sorted(graph.task(index).writes):
         text = (
             f"it was set to SUCCEEDED, but dataset {name} only keeps the changes of attempts that"
             " succeed. To be able to overrule a check, give it a task of its own with `reads`"
@@ -108,12 +107,8 @@ def warn_if_unwritten(tx: RunTransaction, run: str, graph: Graph, index: int) ->
 
 def copy_left(tx: RunTransaction, source: tuple[str, int], run: str, index: int) -> None:
     """Gives a task what the task that it reuses has seen and left."""
-    if tx.version < DATASET_FLOW_VERSION:
-        return
-    if tx.version >= RELOAD_VERSION:
-        tx.db.execute(_COPY_SKIPS, (run, index, *source))
-    if tx.version >= PARTITION_VERSION:
-        _copy_selectors(tx, source, run, index)
+    tx.db.execute(_COPY_SKIPS, (run, index, *source))
+    _copy_selectors(tx, source, run, index)
     sql = "SELECT name, version FROM dataset_seen WHERE run = ? AND idx = ? ORDER BY name"
     for name, version in tx.db.query(sql, source):
         record_seen(tx, read_levels(tx.db, tx.find_graph, run, index), name, version)
@@ -142,11 +137,8 @@ def _copy_selectors(tx: RunTransaction, source: tuple[str, int], run: str, index
 
 def forget_left(tx: RunTransaction, run: str, indexes: Iterable[int]) -> None:
     """Call it for the tasks and calls that start over."""
-    if tx.version < DATASET_FLOW_VERSION:
-        return
     rows = [(run, index) for index in sorted(indexes)]
-    if tx.version >= RELOAD_VERSION:
-        tx.db.executemany("DELETE FROM dataset_skip WHERE run = ? AND idx = ?", rows)
+    tx.db.executemany("DELETE FROM dataset_skip WHERE run = ? AND idx = ?", rows)
     for table in ("dataset_left", "dataset_seen"):
         tx.db.executemany(f"DELETE FROM {table} WHERE run = ? AND idx = ?", rows)
         tx.db.execute(

@@ -14,7 +14,6 @@ from grampus.domain.datasets.partition_names import LOOSE, MAX_PARTITIONS, depth
 from grampus.domain.datasets.partition_selection import ABSENT
 from grampus.domain.datasets.versions import Content
 from grampus.ids import content_hash
-from grampus.ledger.apply_versions import DATA_RULES_VERSION
 from grampus.ledger.runs.apply.datasets.named_partitions import outdate_naming_dates
 from grampus.ledger.runs.apply.datasets.partition_gaps import find_gaps
 from grampus.ledger.runs.apply.datasets.partition_links import (
@@ -262,7 +261,7 @@ def _add_states(
         db.execute(_INSERT, (*key, as_json(ids), *state))
         if outdates and not key.trial:
             outdate_readers(tx, key.name, ids, concerns, Writer(workflow, tick, date or 0))
-    if tx.version >= DATA_RULES_VERSION and not key.trial:
+    if not key.trial:
         if changed := [each.part for each in differences if _is_change(commit, each, top)]:
             outdate_naming_dates(tx, key.name, changed, top)
 

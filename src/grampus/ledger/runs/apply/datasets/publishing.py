@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from grampus.domain.datasets.expiry import KEPT_FAILURES
 from grampus.domain.run import RunState
-from grampus.ledger.apply_versions import REPLACED_DRAFT_VERSION
 from grampus.ledger.runs.apply.datasets.handing_on import leave
 from grampus.ledger.runs.apply.datasets.partition_commits import (
     Commit,
@@ -69,7 +68,7 @@ def take_over_drafts(tx: RunTransaction, run: str, source: str) -> None:
 def restart_drafts(tx: RunTransaction, at: int, run: str) -> None:
     """Call it for a new round that doesn't continue from the run's drafts."""
     db = tx.db
-    if tx.version >= REPLACED_DRAFT_VERSION and _changed_by_drafts(tx, run):
+    if _changed_by_drafts(tx, run):
         round = db.value("SELECT round - 1 FROM run WHERE id = ?", (run,))
         owner = f"{run}{ROUND_SIGN}{round}"
         for table in ("atomic_run", "dataset_draft"):

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from grampus.domain.datasets.versions import version_name
-from grampus.ledger.apply_versions import RELOAD_VERSION
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import line_of
@@ -28,7 +27,7 @@ def leave_bases(tx: RunTransaction, run: str, graph: Graph, ended: Collection[in
     """Call it for tasks that end and let the run go on. Besides skipped writers, that covers an
     empty `map`, an optional writer that has failed, and a sub-workflow with any of these."""
     db = tx.db
-    if tx.version < RELOAD_VERSION or (ordering := read_ordering(db, graph, run)) is None:
+    if (ordering := read_ordering(db, graph, run)) is None:
         return
     bases: dict[str, int] = {}
     for index in filter(ordering.usages.__contains__, ended):

@@ -7,7 +7,6 @@ too, and a retry by somebody else removes the mark.
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import trial_behind, trial_of
 
@@ -29,8 +28,6 @@ def record_cause(tx: RunTransaction, id: str, cause: str) -> None:
 
 def record_retry(tx: RunTransaction, run: str, by: str, is_owned: bool) -> None:
     """`by` may be the run's backfill. `is_owned` is True if its parent retries it."""
-    if tx.version < DATASET_VERSION:
-        return
     owner = tx.db.value("SELECT owner FROM origin WHERE run = ?", (run,))
     sender = tx.actor.run if tx.actor is not None else ""
     record_cause(tx, run, owner if owner and (is_owned or by == owner) else sender)

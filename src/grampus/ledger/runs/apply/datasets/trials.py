@@ -9,7 +9,6 @@ from __future__ import annotations
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.workbench import is_interpreter
 from grampus.domain.workflow import StartWorkflow
-from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.datasets.partition_commits import add_layers
 from grampus.ledger.runs.apply.datasets.trial_effects import event_id, record_cause
@@ -115,7 +114,7 @@ def _writes(tx: RunTransaction, run: str) -> bool:
 
 def trial_of_actor(tx: RunTransaction) -> str:
     """Returns the trial whose task has sent the current command, or ""."""
-    if tx.actor is None or not tx.actor.run or tx.version < DATASET_VERSION:
+    if tx.actor is None or not tx.actor.run:
         return ""
     return trial_of(tx.db, tx.actor.run)
 
@@ -123,7 +122,7 @@ def trial_of_actor(tx: RunTransaction) -> str:
 def refuse_private_run(tx: RunTransaction, run: str) -> Refusal | None:
     """Refuses a repeated start if somebody else's trial has used its key on private data. The
     caller would take that run's success for a change of its own data."""
-    trial = trial_of(tx.db, run) if tx.version >= DATASET_VERSION else ""
+    trial = trial_of(tx.db, run)
     # Whoever continues a trial's run has asked for the private data.
     if trial in ("", trial_of_actor(tx)) or tx.db.one("SELECT 1 FROM rerun WHERE run = ?", (run,)):
         return None

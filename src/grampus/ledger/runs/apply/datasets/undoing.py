@@ -7,7 +7,6 @@ other, and so are its dependents.
 from __future__ import annotations
 
 from grampus.domain.schedules.outdated import UNDONE
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, RELOAD_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.inputs import SKIPPED
 from grampus.ledger.runs.dataset_rows import latest_key
@@ -57,13 +56,12 @@ def update_undone(tx: RunTransaction, name: str) -> list[int]:
 
 def mark_if_undone(tx: RunTransaction, used: str, tick: int) -> None:
     """Call it for a new success, which may have reused an undone writer."""
-    if tx.version >= DATASET_FLOW_VERSION:
-        _add(tx, _find_marks(tx, "t.used = ? AND t.date = ?", used, tick))
+    _add(tx, _find_marks(tx, "t.used = ? AND t.date = ?", used, tick))
 
 
 def _find_marks(tx: RunTransaction, condition: str, *values: str | int) -> set[_Mark]:
     marks = set[_Mark]()
-    undone = _UNDONE.format(left=_OWN_VERSION if tx.version >= RELOAD_VERSION else "t.version")
+    undone = _UNDONE.format(left=_OWN_VERSION)
     for used, date, schedule, name, run, index in tx.db.query(f"{undone} AND {condition}", values):
         via = ""
         if index is not None:

@@ -7,7 +7,6 @@ from typing import NamedTuple
 
 from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Content
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, PARTITION_VERSION
 from grampus.ledger.runs.apply.datasets.handing_on import record_write
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import (
@@ -81,16 +80,15 @@ def insert_version(
         content.hash, content.size, content.files, content.path, content.data,
     )  # fmt: skip
     tx.db.execute(f"INSERT INTO dataset_version VALUES ({', '.join('?' * len(row))})", row)
-    if tx.version >= DATASET_FLOW_VERSION and not trial and not is_records(name):
+    if not trial and not is_records(name):
         parent = source.restored if source.restored or is_undo else base.version
         record_write(tx, name, version, parent, publisher or (source.run if source.task else ""))
     return VersionKey(name, trial, version)
 
 
 def _end_partitions(tx: RunTransaction, last: VersionKey) -> None:
-    if tx.version >= PARTITION_VERSION:
-        sql = "UPDATE dataset_partition SET last = ?3 WHERE name = ?1 AND line = ?2"
-        tx.db.execute(f"{sql} AND last IS NULL", last)
+    sql = "UPDATE dataset_partition SET last = ?3 WHERE name = ?1 AND line = ?2"
+    tx.db.execute(f"{sql} AND last IS NULL", last)
 
 
 def _forget_partitions(tx: RunTransaction, name: str, line: str, versions: Collection[int]) -> None:
@@ -141,8 +139,7 @@ def delete_versions(
         "DELETE FROM dataset_version WHERE name = ? AND trial = ? AND version = ?",
         [(name, trial, version) for version in versions],
     )
-    if tx.version >= PARTITION_VERSION:
-        _forget_partitions(tx, name, trial, versions)
+    _forget_partitions(tx, name, trial, versions)
     unused = tx.db.query(
         "SELECT hash, first FROM dataset_blob b WHERE name = ?1 AND trial = ?2 AND NOT EXISTS"
         " (SELECT 1 FROM dataset_version WHERE name = ?1 AND trial = ?2"

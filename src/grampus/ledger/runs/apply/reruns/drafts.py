@@ -14,7 +14,7 @@ from grampus.ledger.runs.apply.reruns.planning import Rerun, ordering_of, plan_r
 from grampus.ledger.runs.apply.rows.rerun_rows import read_children
 from grampus.ledger.runs.dataset_flow.drafts import find_conflict, read_drafts
 from grampus.ledger.runs.dataset_flow.inputs import has_later_element
-from grampus.ledger.runs.dataset_flow.ordering import FindGraph, Ordering, has_dataset_flow
+from grampus.ledger.runs.dataset_flow.ordering import FindGraph, Ordering
 from grampus.ledger.runs.dataset_rows import outer_line
 from grampus.ledger.runs.gate import run_limit
 from grampus.ledger.runs.queries.gate import active_runs
@@ -30,7 +30,7 @@ _PENDING = "SELECT idx, name FROM dataset_left WHERE run = ? AND draft NOT IN ('
 
 def with_drafts(db: Database, find_graph: FindGraph, rerun: Rerun, outer: str) -> Rerun:
     """Returns the rerun as it has to be. `outer` is the line that it will publish to."""
-    if not (rerun.before.has_datasets or rerun.before.starts) or not has_dataset_flow(db):
+    if not (rerun.before.has_datasets or rerun.before.starts):
         return rerun
     if not (read_drafts(db, rerun.source) or db.one(_PENDING, (rerun.source, outer))):
         return rerun

@@ -18,7 +18,6 @@ from grampus.domain.flow.elements import element_index, element_name, partial_in
 from grampus.domain.reruns.plan import Plan
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import TaskState
-from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.datasets.handing_on import copy_left
 from grampus.ledger.runs.apply.reruns.checkpoints import inherit_from_call
@@ -131,7 +130,7 @@ class Offers:
     def of(cls, tx: RunTransaction, run: str) -> Offers | None:
         """Returns None unless `run` is a rerun."""
         sql = "SELECT selection FROM rerun WHERE run = ?"
-        text = tx.db.value(sql, (run,)) if tx.version >= RERUN_VERSION else None
+        text = tx.db.value(sql, (run,))
         return None if text is None else cls(tx, run, Selection.parse(text))
 
     def match(self, first: int, calls: Sequence[NewCall]) -> Refusal | None:

@@ -17,7 +17,6 @@ from grampus.domain.reruns.matching import Matches, match_tasks
 from grampus.domain.reruns.plan import Obstacle, Plan, describe_cancelled
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
-from grampus.ledger.apply_versions import MOVED_CALL_VERSION
 from grampus.ledger.runs.apply.expired_inputs import read_expired
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND, BY_RULE
 from grampus.ledger.runs.apply.rows.booking_rows import read_checkpoints
@@ -92,8 +91,7 @@ def plan_rerun(db: Database, find_graph: FindGraph, rerun: Rerun) -> Plan:
         )
         ordering = ordering_of(db, find_graph, rerun)
         rules = graph.rules if ordering is None else ordering.rerun_rules
-        version = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-        matches = _matches(before, graph, version >= MOVED_CALL_VERSION)
+        matches = _matches(before, graph)
         plan = plan_graph(earlier, graph.tasks, rules, matches, selection)
     if plan.obstacle is not None and plan.obstacle.is_unknown_name:
         text = f"{f'run {source}' if in_place else graph.workflow.name} {plan.obstacle.text}"
@@ -108,11 +106,11 @@ def refusal_for(obstacle: Obstacle, prefix: str = "") -> Refusal:
 
 
 @lru_cache(maxsize=8)
-def _matches(before: Graph, graph: Graph, sees_shifts: bool) -> Matches:
+def _matches(before: Graph, graph: Graph) -> Matches:
     """All runs of a backfill compare the same few versions."""
     if before is graph:
         return Matches({index: index for index in range(len(graph.tasks))}, set(), {})
-    return match_tasks(before.tasks, graph.tasks, graph.rules, sees_shifts)
+    return match_tasks(before.tasks, graph.tasks, graph.rules)
 
 
 def read_changed_params(db: Database, rerun: Rerun) -> list[str]:

@@ -10,7 +10,6 @@ from grampus.domain.reruns.dags import with_task_names
 from grampus.domain.reruns.plan import Plan
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import RunState, TaskState
-from grampus.ledger.apply_versions import DATASET_FLOW_VERSION, EDIT_LOOP_VERSION
 from grampus.ledger.runs.apply.calls.rewinding import Cut
 from grampus.ledger.runs.apply.reruns.drafts import with_drafts
 from grampus.ledger.runs.apply.reruns.planning import Rerun, plan_rerun, refusal_for
@@ -41,8 +40,7 @@ def plan_round(tx: RunTransaction, row: RunRow, graph: Graph, names: str) -> Rou
     selection = Selection(Selection.parse(names).names, unfinished=True)
     selection = with_task_names(selection, graph.tasks)
     rerun = Rerun(row.id, graph, graph, selection, in_place=True)
-    if tx.version >= DATASET_FLOW_VERSION:
-        rerun = with_drafts(tx.db, tx.find_graph, rerun, line_of(tx.db, row.id, above=True))
+    rerun = with_drafts(tx.db, tx.find_graph, rerun, line_of(tx.db, row.id, above=True))
     plan, selection = plan_rerun(tx.db, tx.find_graph, rerun), rerun.selection
     if plan.obstacle is not None:
         return refusal_for(plan.obstacle)
@@ -89,7 +87,7 @@ def refuse_empty_round(tx: RunTransaction, row: RunRow, graph: Graph) -> Refusal
             return Refusal("conflict", text)
     if row.ruled and row.state == RunState.FAILED:
         return None
-    if tx.version >= EDIT_LOOP_VERSION and (element := tx.db.value(
+    if (element := tx.db.value(
         "SELECT min(idx) FROM element WHERE run = ? AND state IN ('FAILED', 'TIMED_OUT')", (row.id,)
     )):  # fmt: skip
         name = graph.label(element)

@@ -3,13 +3,7 @@
 from __future__ import annotations
 
 from grampus.domain.reruns.selection import Selection
-from grampus.ledger.apply_versions import (
-    DATASET_FLOW_VERSION,
-    REPLACED_DRAFT_VERSION,
-    RERUN_VERSION,
-)
 from grampus.ledger.runs.apply.datasets.publishing import (
-    drop_drafts,
     take_over_drafts,
     warn_of_replaced,
 )
@@ -52,9 +46,8 @@ def prepare_rerun(
         text = f"run {source} is one of {row.workflow}, not of {graph.workflow.name}"
         return Refusal("conflict", text)
     rerun = Rerun(source, tx.graph(row.workflow, row.version), graph, selection, params)
-    if tx.version >= DATASET_FLOW_VERSION:
-        outer = trial_of(tx.db, source) if outer is None else outer
-        rerun = with_drafts(tx.db, tx.find_graph, rerun, outer)
+    outer = trial_of(tx.db, source) if outer is None else outer
+    rerun = with_drafts(tx.db, tx.find_graph, rerun, outer)
     plan = plan_rerun(tx.db, tx.find_graph, rerun)
     if plan.obstacle is not None:
         return refusal_for(plan.obstacle, prefix)
@@ -63,11 +56,8 @@ def prepare_rerun(
         tx.db.execute("INSERT INTO rerun VALUES (?, ?, ?)", (run, source, rerun.selection.text()))
         if rerun.keeps_drafts:
             take_over_drafts(tx, run, source)
-        elif rerun.why_dropped and tx.version >= REPLACED_DRAFT_VERSION:
-            if trial_of(tx.db, run) == trial_of(tx.db, source):
-                warn_of_replaced(tx, run, source)
-        elif rerun.why_dropped and selection.unfinished and outer == trial_of(tx.db, source):
-            drop_drafts(tx, at, source)
+        elif rerun.why_dropped and trial_of(tx.db, run) == trial_of(tx.db, source):
+            warn_of_replaced(tx, run, source)
         if graph.is_dynamic:
             offer_calls(tx.db, run, rerun, plan)
             calls = (step for step in plan.steps if step.action == "reuse" and step.earlier)
@@ -84,8 +74,6 @@ def prepare_child(
     tx: RunTransaction, at: int, owner: tuple[str, int], run: str, graph: Graph, params: bytes
 ) -> Part | Refusal | None:
     """Plans the sub-run of a task or element. Returns None if it starts from the beginning."""
-    if tx.version < RERUN_VERSION:
-        return None
     sql = "SELECT source, selection FROM rerun_child WHERE run = ? AND idx = ? AND selection != ''"
     if (link := tx.db.one(sql, owner)) is None:
         return None
@@ -96,5 +84,5 @@ def prepare_child(
         text = f"its earlier run {link[0]} was deleted. To start it over, add --from {path}"
         return Refusal("not-found", text)
     selection = Selection.parse(link[1])
-    outer = line_of(tx.db, parent.id) if tx.version >= DATASET_FLOW_VERSION else None
+    outer = line_of(tx.db, parent.id)
     return prepare_rerun(tx, at, run, link[0], graph, selection, params, f"{path}/", outer)

@@ -6,10 +6,8 @@ import sys
 from collections.abc import Collection, Iterable
 
 from grampus.domain.flow.elements import element_index
-from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.training.booking import Restart
 from grampus.domain.training.checkpoint_paths import CheckpointPaths
-from grampus.ledger.apply_versions import KEPT_OUTPUT_VERSION
 from grampus.ledger.runs.apply.rows.task_ranges import IN_RANGE, ranges_of
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.storage.sqlite import Database
@@ -60,34 +58,30 @@ def reset_restarts(
 
 def delete_outcomes(tx: RunTransaction, run: str, index: int, before: int) -> None:
     """Deletes the outcomes of the attempts of a task whose numbers are below `before`."""
-    if tx.version >= BOOKING_VERSION:
-        sql = "DELETE FROM outcome WHERE run = ? AND task = ? AND attempt < ?"
-        tx.db.execute(sql, (run, index, before))
+    sql = "DELETE FROM outcome WHERE run = ? AND task = ? AND attempt < ?"
+    tx.db.execute(sql, (run, index, before))
 
 
 def delete_of_elements(tx: RunTransaction, elements: list[tuple[str, int]]) -> None:
     """Deletes the rows of elements, which are given by run and index."""
-    if tx.version >= BOOKING_VERSION:
-        tx.db.executemany("DELETE FROM outcome WHERE run = ? AND task = ?", elements)
-        tx.db.executemany("DELETE FROM restart WHERE run = ? AND idx = ?", elements)
+    tx.db.executemany("DELETE FROM outcome WHERE run = ? AND task = ?", elements)
+    tx.db.executemany("DELETE FROM restart WHERE run = ? AND idx = ?", elements)
 
 
 def copy_files(tx: RunTransaction, source: tuple[str, int], run: str, index: int) -> None:
     """Gives a task without attempts the files of a task of another run, as its attempt 0."""
-    if tx.version >= BOOKING_VERSION:
-        tx.db.execute(
-            "INSERT INTO outcome (run, task, attempt, files, hash) SELECT ?, ?, 0, o.files, o.hash"
-            " FROM task_run t JOIN outcome o ON o.run = t.run AND o.task = t.idx"
-            " AND o.attempt = t.attempt WHERE t.run = ? AND t.idx = ? AND o.hash IS NOT NULL",
-            (run, index, *source),
-        )
-    if tx.version >= KEPT_OUTPUT_VERSION:
-        first, end = element_index(source[1], 0), element_index(source[1] + 1, 0)
-        tx.db.execute(
-            "INSERT INTO outcome (run, task, attempt, files, hash)"
-            " SELECT ?1, task + ?2, 0, files, hash FROM outcome o"
-            " WHERE run = ?3 AND task >= ?4 AND task < ?5 AND hash IS NOT NULL AND attempt ="
-            " coalesce((SELECT attempt FROM element WHERE run = ?3 AND idx = o.task), 0)"
-            " ORDER BY task",
-            (run, element_index(index, 0) - first, source[0], first, end),
-        )
+    tx.db.execute(
+        "INSERT INTO outcome (run, task, attempt, files, hash) SELECT ?, ?, 0, o.files, o.hash"
+        " FROM task_run t JOIN outcome o ON o.run = t.run AND o.task = t.idx"
+        " AND o.attempt = t.attempt WHERE t.run = ? AND t.idx = ? AND o.hash IS NOT NULL",
+        (run, index, *source),
+    )
+    first, end = element_index(source[1], 0), element_index(source[1] + 1, 0)
+    tx.db.execute(
+        "INSERT INTO outcome (run, task, attempt, files, hash)"
+        " SELECT ?1, task + ?2, 0, files, hash FROM outcome o"
+        " WHERE run = ?3 AND task >= ?4 AND task < ?5 AND hash IS NOT NULL AND attempt ="
+        " coalesce((SELECT attempt FROM element WHERE run = ?3 AND idx = o.task), 0)"
+        " ORDER BY task",
+        (run, element_index(index, 0) - first, source[0], first, end),
+    )

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Mapping
 
 from grampus.domain.flow.workflow_calls import approvals_of
 from grampus.domain.workflow import called_by
-from grampus.ledger.apply_versions import BOUND_CALL_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
 
@@ -57,7 +56,7 @@ def bind_run(tx: RunTransaction, run: str, name: str, version: int) -> None:
 def is_called(tx: RunTransaction, run: str) -> bool:
     """Returns True if a bound call has started the run."""
     sql = "SELECT 1 FROM called_run WHERE run = ?"
-    return tx.version >= BOUND_CALL_VERSION and tx.db.one(sql, (run,)) is not None
+    return tx.db.one(sql, (run,)) is not None
 
 
 def is_callee(tx: RunTransaction, name: str, version: int) -> bool:
@@ -66,4 +65,4 @@ def is_callee(tx: RunTransaction, name: str, version: int) -> bool:
         "SELECT 1 FROM run_callee WHERE callee = ?1 AND callee_version = ?2 UNION ALL"
         " SELECT 1 FROM version_callee WHERE callee = ?1 AND callee_version = ?2 LIMIT 1"
     )
-    return tx.version >= BOUND_CALL_VERSION and tx.db.one(sql, (name, version)) is not None
+    return tx.db.one(sql, (name, version)) is not None

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.run import RunState
-from grampus.ledger.apply_versions import RESTORE_VERSION
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, set_run_state
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -22,7 +21,7 @@ def mark_new_run(
 ) -> None:
     """Warns about a new run if its planned tick, event or backfill is older than the restored
     cluster. A backfill is held as a whole, so its runs aren't."""
-    if tx.version < RESTORE_VERSION or (tick is None and event is None):
+    if tick is None and event is None:
         return
     restore = tx.db.one("SELECT revision, started, holds FROM restore")
     if restore is None:
@@ -54,12 +53,11 @@ def hold(tx: RunTransaction, run: str) -> None:
 
 def is_held(tx: RunTransaction, run: str) -> bool:
     sql = "SELECT 1 FROM held_run WHERE run = ?"
-    return tx.version >= RESTORE_VERSION and tx.db.one(sql, (run,)) is not None
+    return tx.db.one(sql, (run,)) is not None
 
 
 def end_hold_of(tx: RunTransaction, run: str) -> None:
-    if tx.version >= RESTORE_VERSION:
-        tx.db.execute("DELETE FROM held_run WHERE run = ?", (run,))
+    tx.db.execute("DELETE FROM held_run WHERE run = ?", (run,))
 
 
 def pause_held(tx: RunTransaction, at: int, row: RunRow) -> None:
@@ -77,7 +75,7 @@ def stop_timeout(tx: RunTransaction, run: str) -> None:
 def restart_timeout(tx: RunTransaction, at: int, row: RunRow) -> int | None:
     """Gives a run whose timeout was stopped its whole time again. Returns when that passes."""
     timeout = tx.graph(row.workflow, row.version).workflow.timeout
-    if timeout is None or tx.version < RESTORE_VERSION:
+    if timeout is None:
         return None
     sql = "UPDATE run SET expires = ? WHERE id = ? AND expires IS NULL RETURNING expires"
     expires: int | None = tx.db.value(sql, (at + timeout, row.id))

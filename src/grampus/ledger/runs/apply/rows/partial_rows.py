@@ -15,18 +15,17 @@ from grampus.domain.flow.elements import element_index, partial_index, task_inde
 from grampus.domain.graph import references_of
 from grampus.domain.run import Value
 from grampus.domain.workflow import Python, StartWorkflow
-from grampus.ledger.apply_versions import PARTIAL_VERSION
 from grampus.ledger.runs.apply.rows.callee_rows import is_called
 from grampus.ledger.runs.apply.rows.run_rows import RunRow
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph
 
 
-def keeps_partial(tx: RunTransaction, graph: Graph, index: int) -> bool:
+def keeps_partial(graph: Graph, index: int) -> bool:
     """Returns True if the partial output of a task or element is stored."""
     if graph.is_dynamic:
         return True
-    return tx.version >= PARTIAL_VERSION and task_index(index) in graph.cleaned
+    return task_index(index) in graph.cleaned
 
 
 def passes_exception(graph: Graph, index: int) -> bool:
@@ -54,11 +53,10 @@ def store_partial(tx: RunTransaction, run: str, index: int, value: Value) -> Non
 
 
 def delete_partials(tx: RunTransaction, run: str, indexes: Iterable[int]) -> None:
-    if tx.version >= PARTIAL_VERSION:
-        tx.db.executemany(
-            "DELETE FROM output WHERE run = ? AND task = ?",
-            [(run, partial_index(index)) for index in indexes],
-        )
+    tx.db.executemany(
+        "DELETE FROM output WHERE run = ? AND task = ?",
+        [(run, partial_index(index)) for index in indexes],
+    )
 
 
 def copy_partial(tx: RunTransaction, row: RunRow, owner: str, index: int) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Literal, NamedTuple
 
-from grampus.ledger.apply_versions import PAUSE_END_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import PauseEndSet
 
@@ -33,8 +32,6 @@ class Pause(NamedTuple):
 
 def read_pause(tx: RunTransaction, kind: Kind, name: str) -> Pause | None:
     """Returns None unless it is paused, and before the apply version in which pauses can end."""
-    if tx.version < PAUSE_END_VERSION:
-        return None
     row = tx.db.one(f"SELECT {_READ[kind]} AND paused", (name,))
     return None if row is None else Pause(row[0], bool(row[1]), row[2])
 
@@ -48,7 +45,5 @@ def longest_pause(tx: RunTransaction, schedules: Sequence[str]) -> Pause:
 
 
 def set_end(tx: RunTransaction, at: int, kind: Kind, name: str, pause: Pause) -> None:
-    if tx.version < PAUSE_END_VERSION:
-        return
     if tx.db.query(f"UPDATE {_WRITE[kind]} RETURNING 1", (name, pause.until, pause.with_project)):
         tx.emit(PauseEndSet, at=at, keep=False)

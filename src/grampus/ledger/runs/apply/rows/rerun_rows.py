@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from grampus.domain.reruns.selection import Selection
 from grampus.ids import BACKFILL_PREFIX
-from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.apply.rows.task_ranges import IN_RANGE, ranges_of
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.storage.sqlite import Database
@@ -29,8 +28,7 @@ def link_child(
 
 def unlink_children(tx: RunTransaction, run: str, index: int) -> None:
     """Makes the sub-runs of a task or element start over."""
-    if tx.version >= RERUN_VERSION:
-        tx.db.executemany(f"DELETE FROM rerun_child WHERE {IN_RANGE}", ranges_of(run, index))
+    tx.db.executemany(f"DELETE FROM rerun_child WHERE {IN_RANGE}", ranges_of(run, index))
 
 
 def path_of(tx: RunTransaction, run: str) -> str:

@@ -14,7 +14,6 @@ from msgspec import UNSET, UnsetType
 from grampus.domain.definition.polling import looking_limit
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.run import RunState, TaskState
-from grampus.ledger.apply_versions import FLOW_VERSION, NOTEBOOK_NEEDS_VERSION
 from grampus.ledger.runs.airflow_waits import current_task
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
 from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
@@ -48,13 +47,12 @@ class RunRow(NamedTuple):
 
 
 _COLUMNS = "id, workflow, version, state, priority, remaining, failed, expired"
-_RUN = f"SELECT {_COLUMNS}, 0, 0 FROM run WHERE id = ?"
 _RUN_5 = f"SELECT {_COLUMNS}, ruled, hard FROM run WHERE id = ?"
 
 
 def read_run(tx: RunTransaction, run: str) -> RunRow | None:
     """Reads a run; None if there is no such run."""
-    row = tx.db.one(_RUN_5 if tx.version >= FLOW_VERSION else _RUN, (run,))
+    row = tx.db.one(_RUN_5, (run,))
     if row is None:
         return None
     id, workflow, version, state, priority, remaining, *flags = row
@@ -182,11 +180,11 @@ def emit_ready(
         state=state, group=task.group, slots=task.slots, priority=row.priority + task.priority,
         reason=reason, longest=longest_wait(task), again=again,
         endpoint=graph.endpoints.get(index, UNSET), spark=task.spark or UNSET,
-        notebook=(tx.version >= NOTEBOOK_NEEDS_VERSION and task_index(index) in graph.notebooks)
+        notebook=(task_index(index) in graph.notebooks)
         or UNSET,
         environment=graph.environment_of(index, row.id) or UNSET,
         secrets=bool(graph.secrets_of(index).names) or UNSET,
-        definitions=(tx.version >= FLOW_VERSION and definitions_for(tx.db, graph, row.id, index))
+        definitions=definitions_for(tx.db, graph, row.id, index)
         or UNSET,
         needs=graph.needs_of(index) or UNSET,
         because=because, looking=graph.is_looking(index) or UNSET, not_yet=not_yet or UNSET,

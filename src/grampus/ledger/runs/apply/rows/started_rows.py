@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import workflow_of
-from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.storage.sqlite import Database
 
@@ -17,7 +16,7 @@ _FAMILY = (
 
 def record_start(tx: RunTransaction, run: str, sender: str) -> None:
     """`sender` is the run whose task has started `run`, or ""."""
-    if sender and tx.version >= RERUN_VERSION:
+    if sender:
         tx.db.execute("INSERT OR IGNORE INTO started_run VALUES (?, ?)", (run, sender))
 
 

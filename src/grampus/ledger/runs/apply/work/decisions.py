@@ -6,7 +6,6 @@ from grampus.domain.flow.elements import FIRST_ELEMENT, element_index
 from grampus.domain.flow.rules import waits_for_leader
 from grampus.domain.run import TaskState
 from grampus.domain.workflow import Approve, StartWorkflow
-from grampus.ledger.apply_versions import BOUND_CALL_VERSION
 from grampus.ledger.runs.apply.flow import BY_RULE, Flow
 from grampus.ledger.runs.apply.maps import begin_map
 from grampus.ledger.runs.apply.progress import end_map, end_task, finish_run_if_done
@@ -77,7 +76,7 @@ def _decide(tx: RunTransaction, at: int, decision: Decision) -> bool:
                 "INSERT INTO work (run, idx, opened, kind, reason) VALUES (?, ?, ?, 'decide', ?)",
                 (row.id, index, decision.opened, because),
             )
-        elif decision.reason and tx.version >= BOUND_CALL_VERSION:
+        elif decision.reason:
             add_warning(tx, row.id, decision.reason, index=index)
         return done
     if is_element and decision.outcome == "go":  # A call whose partitions have their names now.
@@ -90,7 +89,7 @@ def _decide(tx: RunTransaction, at: int, decision: Decision) -> bool:
     flow = Flow(tx, at, row, graph)
     match decision.outcome:
         case "go" if graph.tasks[index].map is not None:
-            if decision.reason and tx.version >= BOUND_CALL_VERSION:
+            if decision.reason:
                 add_warning(tx, row.id, decision.reason, index=index)
             begin_task(tx, at, row, graph, index)
             end_map(tx, at, row, graph, begin_map(tx, at, row, graph, index, decision.total))

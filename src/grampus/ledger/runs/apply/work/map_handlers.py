@@ -5,7 +5,6 @@ from __future__ import annotations
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import FINAL_RUN, TaskState
 from grampus.domain.run_warnings import NAMED_ELEMENTS, TOLERATED, describe_tolerated
-from grampus.ledger.apply_versions import FAILED_ELEMENT_VERSION
 from grampus.ledger.runs.apply.flow import Flow
 from grampus.ledger.runs.apply.maps import fill_map, outcome_of_map, read_map
 from grampus.ledger.runs.apply.progress import end_map, end_task, finish_run_if_done
@@ -80,7 +79,7 @@ def collect(tx: RunTransaction, command: CollectMap) -> bool | Refusal:
             (run, index, value.encoding, value.data, value.blob, value.size),
         )
     graph = tx.graph(row.workflow, row.version)
-    if tx.version >= FAILED_ELEMENT_VERSION and state == TaskState.SUCCEEDED:
+    if state == TaskState.SUCCEEDED:
         _warn_of_failed(tx, run, graph, index)
     end = (index, TaskState.RUNNING, state)
     end_task(tx, command.at, row, graph, end, command.reason or reason)

@@ -21,7 +21,6 @@ from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.workflow import StartWorkflow
 from grampus.ids import run_id
-from grampus.ledger.apply_versions import BOUND_CALL_VERSION
 from grampus.ledger.runs.apply.control import pause_run, resume_run, retry_run
 from grampus.ledger.runs.apply.flow import may_start
 from grampus.ledger.runs.apply.maps import CANCELLED, is_halted
@@ -170,7 +169,7 @@ def _record_call(tx: RunTransaction, caller: str, run: str, given: bytes) -> byt
 
 
 def _is_tried(tx: RunTransaction, name: str, version: int) -> bool:
-    return tx.version >= BOUND_CALL_VERSION and is_trial(tx, name, version)
+    return is_trial(tx, name, version)
 
 
 def _new_id(tx: RunTransaction, run: str, index: int) -> str:

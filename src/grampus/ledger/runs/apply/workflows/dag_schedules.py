@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from grampus.domain.airflow.last_run import LastRun
 from grampus.domain.workflow import Workflow
-from grampus.ledger.apply_versions import DAG_RULES_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dag_rows import read_last_run
 
@@ -14,8 +13,7 @@ def store_last_run(tx: RunTransaction, workflow: str, last: LastRun) -> None:
 
 
 def forget_last_run(tx: RunTransaction, workflow: str) -> None:
-    if tx.version >= DAG_RULES_VERSION:
-        tx.db.execute("DELETE FROM airflow_last_run WHERE workflow = ?", (workflow,))
+    tx.db.execute("DELETE FROM airflow_last_run WHERE workflow = ?", (workflow,))
 
 
 def carry_over_last_run(tx: RunTransaction, workflow: Workflow) -> LastRun | None:

@@ -6,9 +6,8 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from grampus.domain.schedules.schedule_names import find_schedule
-from grampus.ledger.apply_versions import PLACE_VERSION
 from grampus.ledger.commands import Refusal
-from grampus.ledger.runs.apply.overlap import Overlapping, alone_of, overlapping
+from grampus.ledger.runs.apply.overlap import CAN_OVERLAP, Overlapping, alone_of
 from grampus.ledger.runs.apply.progress import check_queue
 from grampus.ledger.runs.apply.runs import cancel_oldest, create_run, find_free_id, find_repeated
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -50,13 +49,12 @@ def start_or_queue(
     graph = tx.graph(workflow, submit.version)
     definition = find_schedule(graph.workflow, schedule)
     assert definition is not None
-    others = Overlapping(schedule, overlapping(tx))
+    others = Overlapping(schedule, CAN_OVERLAP)
     if group:
         tx.db.execute("INSERT INTO event_group_run VALUES (?, ?, ?)", (submit.run, schedule, group))
     elif definition.overlap == "cancel_old":
         cancel_overlapping(tx, submit.at, others, submit.run)
-        if tx.version >= PLACE_VERSION:
-            waiting = check_queue(tx, workflow)
+        waiting = check_queue(tx, workflow)
     alone = 0 if group or definition.overlap == "allow" else alone_of(schedule)
     reason = waiting.reason
     if alone and not reason and (busy := others.find_unfinished(tx)):

@@ -26,13 +26,6 @@ from grampus.domain.schedules.schedule_names import (
     workflow_of,
 )
 from grampus.domain.workflow import Schedule, Workflow
-from grampus.ledger.apply_versions import (
-    CATCH_UP_VERSION,
-    DATE_VERSION,
-    FLOW_VERSION,
-    KEPT_PAUSE_VERSION,
-    PAUSE_END_VERSION,
-)
 from grampus.ledger.runs.apply.overlap import Overlapping, alone_of
 from grampus.ledger.runs.apply.progress import check_queue
 from grampus.ledger.runs.apply.rows.pause_rows import Pause, longest_pause, set_end
@@ -90,7 +83,7 @@ def renew_schedules(tx: RunTransaction, at: int, workflow: Workflow, version: in
     name = workflow.name
     before = _names(tx, name)
     gone = [row for each in before if each not in known and (row := _read(tx, each))]
-    keeps_pause = tx.version >= KEPT_PAUSE_VERSION and gone and all(row.paused for row in gone)
+    keeps_pause = gone and all(row.paused for row in gone)
     inherited = longest_pause(tx, [each for each in before if each not in known])
     for schedule in before:
         if schedule not in known:
@@ -174,7 +167,7 @@ def _remove(tx: RunTransaction, at: int, name: str, reason: str) -> None:
 def _leave_out_due(tx: RunTransaction, at: int, name: str, reason: str) -> None:
     """Records a tick that is due but not yet processed, with the reason why it creates no run."""
     row = _read(tx, name)
-    if tx.version < FLOW_VERSION or row is None or row.next_tick is None or row.next_tick > at:
+    if row is None or row.next_tick is None or row.next_tick > at:
         return
     if not _is_done(tx, name, row.next_tick):
         _record(tx, at, name, row.next_tick, row.next_tick, 1, Outcome("skipped", reason))
@@ -220,10 +213,7 @@ def skip_ticks(tx: RunTransaction, command: SkipTicks) -> str | Refusal:
     wrong = _not_next(command.workflow, row, command.first, command.last, command.next_tick)
     workflow = workflow_of(command.workflow)
     is_for_workflow = (
-        tx.version >= PAUSE_END_VERSION
-        and command.reason == "paused"
-        and not row.paused
-        and _is_workflow_paused(tx, workflow)
+        command.reason == "paused" and not row.paused and _is_workflow_paused(tx, workflow)
     )
     if not wrong and not is_for_workflow and row.paused != (command.reason == "paused"):
         wrong = f"the schedule of {command.workflow} is {'' if row.paused else 'not '}paused"
@@ -414,7 +404,7 @@ def _fire(tx: RunTransaction, command: FireTick, condition: str) -> Outcome:
     name, workflow = command.workflow, workflow_of(command.workflow)
     if _is_workflow_paused(tx, workflow):
         return Outcome("paused", f"workflow {workflow} is paused")
-    if tx.version >= DATE_VERSION and tx.db.one(_IS_ACCEPTED, (name, command.tick)):
+    if tx.db.one(_IS_ACCEPTED, (name, command.tick)):
         return Outcome("skipped", "it was done elsewhere")
     if (params := command.params) is None:
         return Outcome("failed", command.reason)
@@ -428,7 +418,7 @@ def _fire(tx: RunTransaction, command: FireTick, condition: str) -> Outcome:
     schedule, others = _definition(tx, name, command.version), Overlapping(name, condition)
     is_dag = tx.graph(workflow, command.version).workflow.airflow_rules != 0
     overlap, part = schedule.overlap, ""
-    if tx.version >= CATCH_UP_VERSION and not is_dag:
+    if not is_dag:
         part = part_in_catch_up(tx, command, schedule, others)
         if not part and overlap == "skip" and is_next_due(command):
             return Outcome("skipped", "overlap: a newer tick is due too")

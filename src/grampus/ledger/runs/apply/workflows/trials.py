@@ -1,4 +1,4 @@
-"""Handlers for trials, which are runs of unpublished definitions. They belong to apply version 2.
+"""Handlers for trials, which are runs of unpublished definitions.
 
 A trial has its own version of the workflow, with a number that is never used again. The version is
 deleted together with the run. The newest version of the workflow and its schedule do not change,
@@ -15,9 +15,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from grampus.domain.workflow import read_workflow
-from grampus.ledger.apply_versions import BOUND_CALL_VERSION, FILE_DATE_VERSION
 from grampus.ledger.runs.apply import control, runs
-from grampus.ledger.runs.apply.overlap import overlapping
+from grampus.ledger.runs.apply.overlap import CAN_OVERLAP
 from grampus.ledger.runs.apply.progress import check_queue
 from grampus.ledger.runs.apply.rows.blob_rows import add_blob_refs
 from grampus.ledger.runs.apply.rows.callee_rows import is_callee
@@ -91,8 +90,7 @@ def _store_trial_version(
         " VALUES (?, ?, ?, ?, ?, 1)",
         (command.workflow, version, content, bundle, command.at),
     )
-    if tx.version >= FILE_DATE_VERSION:
-        date_version(tx.db, command.workflow, version)
+    date_version(tx.db, command.workflow, version)
     return version
 
 
@@ -131,7 +129,7 @@ def retain(tx: RunTransaction, command: Retain) -> list[str]:
 
 def fire_tick(tx: RunTransaction, command: FireTick) -> str | Refusal:
     """Fires a tick. Trials do not count as overlapping runs."""
-    return schedules.fire_tick(tx, command, overlapping(tx))
+    return schedules.fire_tick(tx, command, CAN_OVERLAP)
 
 
 def is_trial(tx: RunTransaction, workflow: str, version: int) -> bool:
@@ -156,8 +154,7 @@ def stored_version(tx: RunTransaction, command: SubmitTrial) -> int | None:
 def _versions_of(tx: RunTransaction, run: str) -> list[tuple[str, int]]:
     """Returns the version of a run, and those that it can call."""
     sql = "SELECT workflow, version FROM run WHERE id = ?1"
-    if tx.version >= BOUND_CALL_VERSION:
-        sql += " UNION ALL SELECT callee, callee_version FROM run_callee WHERE run = ?1"
+    sql += " UNION ALL SELECT callee, callee_version FROM run_callee WHERE run = ?1"
     return list(tx.db.query(sql, (run,)))
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import FILE_DATE_VERSION, LABEL_VERSION, SHARE_VERSION
+from grampus.ledger.apply_versions import SHARE_VERSION
 from grampus.ledger.labels.rows import store_labels
 from grampus.ledger.runs.apply.progress import start_queued_runs
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -24,40 +24,25 @@ from grampus.ledger.runs.graph_cache import read_definition
 from grampus.ledger.team_rows import awaits_team, has_all_keys
 
 
-def apply_workflow(tx: RunTransaction, command: ApplyWorkflow) -> tuple[int, bool] | Refusal:
-    """Publishes a definition, for apply version 1. If the newest version has the same content, no
-    new version is created. Version numbers continue after those of a deleted workflow."""
-    return _apply(tx, command, "version")
-
-
-def apply_workflow_2(
-    tx: RunTransaction, command: ApplyWorkflow | ApplyWorkflow2
-) -> tuple[int, bool] | Refusal:
-    """Publishes a definition, for apply version 2 and later. It uses no version numbers that trials
-    have used."""
-    if isinstance(command, ApplyWorkflow2) and (refusal := check_needed_version(tx, command.needs)):
-        return refusal
-    return _apply(tx, command, "max(version, numbered)")
-
-
 def check_needed_version(tx: RunTransaction, needs: int) -> Refusal | None:
     """Returns a Refusal when some server may be unable to decode the definition. Call it before
     decoding the definition."""
-    version: int = tx.db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-    if needs <= version:
+    if needs <= tx.version:
         return None
     return Refusal(
         "conflict",
-        f"this workflow needs apply version {needs}, and the cluster is at {version}: grampus"
-        " cluster status says who holds it back",
+        f"this workflow needs apply version {needs}, and the cluster is at {tx.version}:"
+        " grampus cluster status says who holds it back",
     )
 
 
-def _apply(
-    tx: RunTransaction, command: ApplyWorkflow | ApplyWorkflow2, highest: str
+def apply_workflow(
+    tx: RunTransaction, command: ApplyWorkflow | ApplyWorkflow2
 ) -> tuple[int, bool] | Refusal:
-    """Publishes a definition. `highest` is the SQL expression for the highest version number in
-    use."""
+    """Publishes a definition. If the newest version has the same content, no new version is
+    created. Version numbers continue after those of trials, and of a deleted workflow."""
+    if isinstance(command, ApplyWorkflow2) and (refusal := check_needed_version(tx, command.needs)):
+        return refusal
     content = unpack_definition(command.packed)
     workflow = read_definition(content)
     if workflow.name != command.name:
@@ -66,7 +51,8 @@ def _apply(
         return refusal
     db = tx.db
     row = db.one(
-        f"SELECT version, deleted, {highest} FROM workflow WHERE name = ?", (command.name,)
+        "SELECT version, deleted, max(version, numbered) FROM workflow WHERE name = ?",
+        (command.name,),
     )
     given = 0
     if row is not None:
@@ -91,10 +77,8 @@ def _apply(
         " VALUES (?, ?, ?, ?, ?)",
         (command.name, version, content, workflow.bundle, command.at),
     )
-    if tx.version >= FILE_DATE_VERSION:
-        date_version(db, command.name, version)
-    if tx.version >= LABEL_VERSION:
-        store_labels(db, workflow)
+    date_version(db, command.name, version)
+    store_labels(db, workflow)
     renew_schedules(tx, command.at, workflow, version)
     tx.emit(WorkflowApplied, at=command.at, workflow=command.name, version=version)
     start_queued_runs(tx, command.at, command.name, f"version {version} was applied")

@@ -8,7 +8,7 @@ from __future__ import annotations
 from grampus.domain.run import TaskState
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
-from grampus.ledger.runs.queries.overview.overview import brief_columns
+from grampus.ledger.runs.queries.overview.overview import BRIEF_COLUMNS
 from grampus.ledger.runs.views import GridView, RunBriefView
 from grampus.storage.sqlite import Database
 
@@ -33,13 +33,13 @@ NO_TASK = "-"
 
 
 def read_grid(
-    db: Database, graphs: GraphCache, workflow: str, limit: int, has_trials: bool, only: str
+    db: Database, graphs: GraphCache, workflow: str, limit: int, only: str
 ) -> GridView | None:
     """Returns at most `limit` runs, and fewer if they have many tasks. Returns None if the workflow
     is not published and has no runs. `only` is an SQL condition for the runs. Call it within one
     transaction."""
     rows = db.query(
-        f"SELECT {brief_columns(has_trials)}, version FROM run"
+        f"SELECT {BRIEF_COLUMNS}, version FROM run"
         f" WHERE workflow = ? AND {only} ORDER BY seq DESC LIMIT ?",
         (workflow, limit),
     )

@@ -53,49 +53,35 @@ ORDER BY next_tick LIMIT ?
 
 
 def read_overview(
-    db: Database,
-    graphs: GraphCache,
-    read_run: Callable[[str], RunView],
-    has_trials: bool,
-    has_endpoints: bool,
-    has_labels: bool,
-    visible: Visible,
+    db: Database, graphs: GraphCache, read_run: Callable[[str], RunView], visible: Visible
 ) -> OverviewView:
     """Returns the overview, without services. `read_run` returns the view of the run with an id.
     The flags are true if the ledger has the schema for these features."""
-    listed = f"{'has_endpoint = 0' if has_endpoints else 1} AND {visible.sql('name')}"
-    workflows, more = _workflows(db, read_run, listed, has_trials, visible)
-    if has_labels:
-        workflows = tuple(replace(each, **asdict(read_labels(db, each.name))) for each in workflows)
-    only = (NO_ENDPOINT if has_endpoints else "1") + only_visible(visible)
+    listed = f"{'has_endpoint = 0'} AND {visible.sql('name')}"
+    workflows, more = _workflows(db, read_run, listed, visible)
+    workflows = tuple(replace(each, **asdict(read_labels(db, each.name))) for each in workflows)
+    only = NO_ENDPOINT + only_visible(visible)
     running, waiting = _active_runs(db, read_run, only)
     return OverviewView(
         revision=db.value("SELECT value FROM meta WHERE key = 'revision'"),
-        runs=_briefs(db, has_trials, only, MAX_RUNS),
+        runs=_briefs(db, only, MAX_RUNS),
         workflows=workflows, more=more, running=running, waiting=waiting,
         next=_next_ticks(db, graphs, visible),
-        jobs=tuple(map(read_run, newest_jobs(db, graphs, visible))) if has_trials else (),
+        jobs=tuple(map(read_run, newest_jobs(db, graphs, visible))),
     )  # fmt: skip
 
 
-def brief_columns(has_trials: bool) -> str:
-    """Returns the columns of `run` for a `RunBriefView`."""
-    return f"id, seq, workflow, state, created, started, ended, {_IS_TRIAL if has_trials else 0}"
+#: The columns of `run` for a `RunBriefView`.
+BRIEF_COLUMNS = f"id, seq, workflow, state, created, started, ended, {_IS_TRIAL}"
 
 
-def _briefs(
-    db: Database, has_trials: bool, only: str, *args: str | int
-) -> tuple[RunBriefView, ...]:
-    sql = f"SELECT {brief_columns(has_trials)} FROM run WHERE {only} ORDER BY seq DESC LIMIT ?"
+def _briefs(db: Database, only: str, *args: str | int) -> tuple[RunBriefView, ...]:
+    sql = f"SELECT {BRIEF_COLUMNS} FROM run WHERE {only} ORDER BY seq DESC LIMIT ?"
     return tuple(RunBriefView(*row) for row in db.query(sql, args))
 
 
 def _workflows(
-    db: Database,
-    read_run: Callable[[str], RunView],
-    listed: str,
-    has_trials: bool,
-    visible: Visible,
+    db: Database, read_run: Callable[[str], RunView], listed: str, visible: Visible
 ) -> tuple[tuple[WorkflowSummary, ...], int]:
     """Returns the workflows, and the number of those that are left out. Failing workflows come
     first, ordered from the newest to the oldest failure; the others follow by name. `listed` is
@@ -112,31 +98,21 @@ def _workflows(
     found = []
     for _, name, paused in failing[:MAX_WORKFLOWS]:
         failures = _failures(db, name, dates[name], read_run(dates[name].run))
-        found.append(_summary(db, has_trials, visible, name, paused, failures))
-    found += [
-        _summary(db, has_trials, visible, *each, None)
-        for each in others[: MAX_WORKFLOWS - len(found)]
-    ]
+        found.append(_summary(db, visible, name, paused, failures))
+    found += [_summary(db, visible, *each, None) for each in others[: MAX_WORKFLOWS - len(found)]]
     return tuple(found), len(failing) + len(others) - len(found)
 
 
 def _summary(
-    db: Database,
-    has_trials: bool,
-    visible: Visible,
-    name: str,
-    paused: bool,
-    failing: FailingView | None,
+    db: Database, visible: Visible, name: str, paused: bool, failing: FailingView | None
 ) -> WorkflowSummary:
-    history = read_history(db, name, has_trials, visible)
+    history = read_history(db, name, visible)
     return WorkflowSummary(name=name, paused=paused, failing=failing, history=history)
 
 
-def read_history(
-    db: Database, name: str, has_trials: bool, visible: Visible
-) -> tuple[RunBriefView, ...]:
+def read_history(db: Database, name: str, visible: Visible) -> tuple[RunBriefView, ...]:
     """Returns the last runs of a workflow, the newest first."""
-    return _briefs(db, has_trials, f"workflow = ? AND {visible.run_sql()}", name, MAX_HISTORY)
+    return _briefs(db, f"workflow = ? AND {visible.run_sql()}", name, MAX_HISTORY)
 
 
 def _failures(db: Database, name: str, date: NewestDate, run: RunView) -> FailingView:

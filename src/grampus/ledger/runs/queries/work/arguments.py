@@ -17,7 +17,6 @@ from grampus.domain.templates.references import References
 from grampus.domain.values.layout import refusing_pickle
 from grampus.domain.values.trailer import Description, encode_trailer
 from grampus.domain.workflow import StartWorkflow
-from grampus.ledger.apply_versions import BOUND_CALL_VERSION, KEPT_EVENT_VERSION
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.work.elements import encoded_item
@@ -36,8 +35,6 @@ class _CallParams(Struct, rename={"passed": PASSED}):
 
 def passed_names(queries: RunQueries, run: str) -> list[str] | None:
     """Returns the params that were passed to a run, or None unless a bound call has started it."""
-    if not queries.has_version(BOUND_CALL_VERSION):
-        return None
     found: str | None = queries.database.value(
         "SELECT passed FROM called_run WHERE run = ?", (run,)
     )
@@ -58,8 +55,6 @@ def passed_inputs(queries: RunQueries, run: str, used: References) -> dict[str, 
 
 
 def large_params(queries: RunQueries, run: str, used: References) -> dict[str, Value]:
-    if not queries.has_version(KEPT_EVENT_VERSION):
-        return {}
     found, sql = {}, "SELECT name, hash, size FROM large_param WHERE run = ? ORDER BY name"
     for name, blob, size in queries.database.query(sql, (run,)):
         if used.all_params or name in used.params:

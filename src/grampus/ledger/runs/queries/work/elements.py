@@ -9,7 +9,6 @@ import msgspec
 
 from grampus.domain.flow.elements import element_index, element_number
 from grampus.domain.run import Encoding, TaskState, Value
-from grampus.ledger.apply_versions import MAP_VERSION
 from grampus.ledger.runs.map_pieces import read_piece
 from grampus.ledger.runs.queries.attempt_outcomes import explain_cache
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -174,8 +173,6 @@ def old_runs_with_elements(
 ) -> list[str]:
     """Returns old runs that have more than `most` elements, at most 10. See
     `RunQueries.sizes_of_old_runs`."""
-    if not queries.has_version(MAP_VERSION):
-        return []
     rows = queries.database.query(
         "SELECT r.id FROM run r WHERE r.ended < ? AND r.seq < coalesce(?, 1 << 62)"
         " AND EXISTS (SELECT 1 FROM element e WHERE e.run = r.id LIMIT 1 OFFSET ?)"
@@ -187,6 +184,6 @@ def old_runs_with_elements(
 
 def has_elements(queries: RunQueries, run: str) -> bool:
     """Returns True if a run has elements of lists."""
-    return queries.has_version(MAP_VERSION) and bool(
+    return bool(
         queries.database.value("SELECT EXISTS (SELECT 1 FROM element WHERE run = ?)", (run,))
     )

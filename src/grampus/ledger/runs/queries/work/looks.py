@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from grampus.ledger.apply_versions import LOOK_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -19,8 +18,6 @@ class LookTimes(NamedTuple):
 
 def look_times(queries: RunQueries, now: int, limit: int) -> LookTimes:
     """Returns at most `limit` tasks whose time limit is reached."""
-    if not queries.has_version(LOOK_VERSION):
-        return LookTimes((), None)
     db = queries.database
     over = db.query(
         "SELECT l.run, l.idx FROM look l LEFT JOIN task_run t ON t.run = l.run AND t.idx = l.idx"

@@ -15,7 +15,6 @@ from grampus.domain.run import Value
 from grampus.domain.templates.references import References, TemplateError
 from grampus.domain.templates.template import references_in
 from grampus.domain.workflow import Approve, StartWorkflow, Task
-from grampus.ledger.apply_versions import WORK_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.sub_runs import has_sub_run
 from grampus.ledger.runs.queries.windows import read_covered, read_started_workflow, read_window
@@ -62,8 +61,6 @@ class OpenWork(Struct, frozen=True):
 
 def open_work(queries: RunQueries, limit: int) -> list[tuple[str, int, int]]:
     """Returns (run, index of the task, revision) of the oldest open decisions."""
-    if not queries.has_version(WORK_VERSION):
-        return []
     rows = queries.database.query(
         "SELECT run, idx, opened FROM work WHERE kind != 'wait' ORDER BY opened LIMIT ?", (limit,)
     )

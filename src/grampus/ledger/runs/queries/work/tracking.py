@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, element_number, task_index
-from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.run import TaskState
 from grampus.domain.tracking.summary import join_summaries
 from grampus.domain.training.checkpoint_paths import owner_of
@@ -61,9 +60,7 @@ def metric_rows(
     index = None if graph is None or task is None else graph.find(task)
     if inputs is None or graph is None or (task is not None and index is None):
         return None
-    if not queries.has_version(BOOKING_VERSION):
-        found = []
-    elif index is None:
+    if index is None:
         found = [each for (each,) in db.query(_WITH_METRICS, (run, after, limit + 1))]
     elif index in graph.maps:
         first, end = max(after + 1, element_index(index, 0)), element_index(index + 1, 0)
@@ -114,7 +111,7 @@ def files_of_attempt(
             " AND (task = ? OR task >= ? AND task < ?)",
             (run, index, element_index(index, 0), element_index(index + 1, 0)),
         )
-    row = queries.has_version(BOOKING_VERSION) and queries.database.one(
+    row = queries.database.one(
         "SELECT attempt, files FROM outcome WHERE run = ?1 AND task = ?2 AND files IS NOT NULL"
         " AND (?3 IS NULL OR attempt = ?3) ORDER BY attempt DESC LIMIT 1",
         (run, index, attempt),

@@ -13,7 +13,6 @@ from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.schedules.awaited_tick import ALL, newest_tick, without_start
 from grampus.domain.schedules.window import Window, tick_sources
 from grampus.domain.workflow import Task, Wait, Workflow
-from grampus.ledger.apply_versions import WAIT_VERSION
 from grampus.ledger.runs.former_names import present_name
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version, read_window
@@ -62,8 +61,6 @@ class WaitTimes(NamedTuple):
 
 def wait_times(queries: RunQueries, now: int, limit: int) -> WaitTimes:
     """Returns at most `limit` waits that are due."""
-    if not queries.has_version(WAIT_VERSION):
-        return WaitTimes((), None)
     db = queries.database
     rows = db.query(
         f"{_WAIT} WHERE w.kind = 'wait' AND (w.due IS NULL OR w.due <= ?)"
@@ -91,8 +88,6 @@ def read_waits(queries: RunQueries, keys: Sequence[tuple[str, int, int]]) -> lis
 
 def waits_for_workflows(queries: RunQueries) -> list[tuple[str, int, int]]:
     """Returns run, index and revision of all tasks that wait for other workflows."""
-    if not queries.has_version(WAIT_VERSION):
-        return []
     rows = queries.database.query(
         "SELECT w.run, w.idx, w.opened, r.workflow, r.version FROM work w"
         " JOIN run r ON r.id = w.run WHERE w.kind = 'wait' ORDER BY w.opened"

@@ -52,11 +52,11 @@ def present_workers(db: Database) -> list[str]:
     return [name for (name,) in db.query(_PRESENT)]
 
 
-def read_workers(db: Database, has_endpoints: bool, forgets: bool) -> list[WorkerView]:
+def read_workers(db: Database) -> list[WorkerView]:
     """Returns the newest session of each worker name. `has_endpoints` is true if the ledger has the
     schema of services, and `forgets` if it has that of ephemeral workers."""
-    listed = "WHERE forgotten = 0" if forgets else ""
-    endpoints = "running_endpoints" if has_endpoints else "0"
+    listed = "WHERE forgotten = 0"
+    endpoints = "running_endpoints"
     rows = db.query(
         "SELECT id, name, grp, slots, min(busy, slots), ended, opened, silent, draining,"
         f" {endpoints} FROM session WHERE id IN"
