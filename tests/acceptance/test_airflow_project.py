@@ -1,4 +1,5 @@
-"""A repository for Airflow 2, with plugins and templates, runs on a node with Airflow's library."""
+"""DAGs run on a node with the library of Airflow 3, including those for Airflow 2 that the previous
+release has deployed for its emulation."""
 
 import json
 import re
@@ -6,20 +7,20 @@ from pathlib import Path
 
 import pytest
 
-from grampus.domain.airflow.versions import DEFAULT_VERSION
-from grampus.errors import InvalidInput
-from tests.support.processes.node import Ground
+from grampus.errors import InvalidInput, Refused
+from grampus.ledger.versions import RELEASED
+from tests.promises.releases import NEWEST, install, unpack_program
+from tests.support.processes.node import COMMAND, Ground
 from tests.support.requirements import AIRFLOW_PYTHON as PYTHON
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.airflow
 HEAD = "import os, signal, time\nfrom airflow.models import DAG, Variable\n"
 FILES = {
-    "airflow.yaml": f"""
+    "airflow.yaml": """
 airflow: 2
-python: {PYTHON}
+python: PYTHON
 accept: [may_fail, deferred_keeps_slot]
-env: {{AIRFLOW__CORE__DAGBAG_IMPORT_TIMEOUT: 15}}
 """,
     "plugins/own.py": """
 from airflow.plugins_manager import AirflowPlugin
@@ -31,30 +32,79 @@ class Own(AirflowPlugin):
     "dags/cases.py": (Path(__file__).parent / "airflow_peer/cases_2.py").read_text(),
     "dags/habits.py": (Path(__file__).parent / "airflow_peer/habits_2.py").read_text(),
     "dags/at_home.py": (Path(__file__).parent / "airflow_peer/at_home_2.py").read_text(),
+    "dags/sql/day.sql": "SELECT '{{ ds }} {{ var.value.region }}'",
+}
+FAULTY = {
+    "airflow.yaml": f"""
+airflow: 3
+python: {PYTHON}
+project: faulty
+env: {{AIRFLOW__CORE__DAGBAG_IMPORT_TIMEOUT: 15}}
+""",
     "dags/removed.py": HEAD + "import airflow.providers.http.sensors.gone",
     "dags/executor.py": HEAD + "from airflow.operators.empty import EmptyOperator\n"
     "with DAG('executor'): EmptyOperator(task_id='a', executor='KubernetesExecutor')",
     "dags/lends.py": HEAD + "from airflow.operators.empty import EmptyOperator\n"
     "with DAG('lent'): EmptyOperator(task_id='a')",
     "dags/borrows.py": HEAD + "import lends",
-    "dags/sql/day.sql": "SELECT '{{ ds }} {{ var.value.region }}'",
-    "dags/.airflowignore": "ign.red",
+    "dags/.airflowignore": "ign?red.py",
     "dags/ignored.py": HEAD + "1 / 0",
     "dags/exits.py": HEAD + "print('noise'); os._exit(3)",
     "dags/hangs.py": HEAD + "signal.alarm(0); time.sleep(600)",
     "dags/syntax.py": HEAD + "def (",
     "dags/unset.py": HEAD + "Variable.get('unset')",
-    "dags/sla.py": HEAD + "from airflow.operators.empty import EmptyOperator\n"
-    "dag = DAG('sla', default_args={'sla': 5}, sla_miss_callback=print)\n"
-    "EmptyOperator(task_id='a', dag=dag)",
 }
 
 
+def write_files(root, files):
+    for name, text in files.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_text(text)
+    return root
+
+
+def deploy_with_release(ground, folder):
+    """Its Airflow imports the release's Grampus until this returns, and today's from then on."""
+    program, python = unpack_program(NEWEST, folder), folder / "python"
+    python.write_text(f'#!/bin/sh\nPYTHONPATH={program} exec {PYTHON} "$@"\n')
+    python.chmod(0o755)
+    settings = FILES["airflow.yaml"].replace("PYTHON", str(python))
+    root = write_files(folder / "project", FILES | {"airflow.yaml": settings})
+    today = ground.base_command
+    ground.base_command = [install(program, folder / "venv"), *COMMAND[1:]]
+    node = ground.start(slots=8)
+    try:
+        node.ready()
+        with ground.client(60) as client:
+            until(lambda: client.cluster().apply_version == RELEASED)
+            client.variables.put("count", "1")
+            client.variables.put("region", "eu")
+            shop = {"conn_type": "sqlite", "host": str(ground.folder / "shop.db")}
+            client.variables.put("shop", json.dumps(shop), kind="connection")
+        done = ground.cli("deploy", str(root))
+        assert done.returncode == 0, done.stdout + done.stderr
+        node.stop()
+    finally:
+        node.kill()
+        ground.kill_all()
+    ground.base_command = today
+    python.write_text(f'#!/bin/sh\nexec {PYTHON} "$@"\n')
+    return root
+
+
 @pytest.fixture(scope="module")
-def ground(tmp_path_factory):
+def upgraded(tmp_path_factory):
+    """Returns a node's place, and the project with the emulation if this Airflow can run it."""
     ground = Ground(tmp_path_factory.mktemp("node"))
-    with ground.up(slots=8):
-        yield ground
+    if not any(Path(PYTHON).parents[1].glob("lib/*/site-packages/apache_airflow-3.3.*")):
+        return ground, None
+    return ground, deploy_with_release(ground, tmp_path_factory.mktemp("release"))
+
+
+@pytest.fixture(scope="module")
+def ground(upgraded):
+    with upgraded[0].up(slots=8):
+        yield upgraded[0]
 
 
 @pytest.fixture(scope="module")
@@ -64,19 +114,14 @@ def client(ground):
 
 
 @pytest.fixture(scope="module")
-def deployed(ground, client, tmp_path_factory):
-    packages = Path(PYTHON).parents[1].glob("lib/*/site-packages/apache_airflow-*")
-    if not any(f"-{DEFAULT_VERSION}." in each.name for each in packages):
-        pytest.skip(f"the emulation of Airflow 2 runs only on Airflow {DEFAULT_VERSION}")
-    root = tmp_path_factory.mktemp("project")
-    for name, text in FILES.items():
-        (root / name).parent.mkdir(parents=True, exist_ok=True)
-        (root / name).write_text(text)
-    client.variables.put("count", "1")
-    client.variables.put("region", "eu")
-    shop = {"conn_type": "sqlite", "host": str(ground.folder / "shop.db")}
-    client.variables.put("shop", json.dumps(shop), kind="connection")
-    return client.deploy(root, skip_refused=True)
+def deployed(upgraded):
+    return upgraded[1] or pytest.skip("the emulation of Airflow 2 runs only on Airflow 3.3")
+
+
+@pytest.fixture(scope="module")
+def planned(client, tmp_path_factory):
+    root = write_files(tmp_path_factory.mktemp("faulty"), FAULTY)
+    return client.deploy(root, dry_run=True, skip_refused=True)
 
 
 def finish(client, run, state="SUCCEEDED"):
@@ -91,8 +136,8 @@ def value(client, run, task):
     return client.result(run, task)["return_value"]
 
 
-def test_files_that_cannot_be_deployed_are_named(deployed):
-    found = {Path(x.file).stem: x.findings for x in deployed.dags if not x.deployable}
+def test_files_that_cannot_be_deployed_are_named(planned):
+    found = {Path(x.file).stem: x.findings for x in planned.dags if not x.deployable}
     assert "changelog" in found.pop("removed")[0].text
     assert {name: [(x.line, x.text[:28]) for x in each] for name, each in found.items()} == {
         "executor": [(4, "executor has no effect")],
@@ -100,12 +145,20 @@ def test_files_that_cannot_be_deployed_are_named(deployed):
         "hangs": [(None, "importing it takes over 25 s")],
         "syntax": [(3, "SyntaxError: invalid syntax")],
         "unset": [(3, "the variable unset isn't set")],
-        "sla": [(4, "sla_miss_callback has no eff"), (5, "sla has no effect")],
     }
 
 
-def test_an_imported_dag_belongs_to_the_file_that_creates_it(deployed):
-    assert {Path(x.file).stem for x in deployed.dags} & {"lends", "borrows"} == {"lends"}
+def test_an_imported_dag_belongs_to_the_file_that_creates_it(planned):
+    assert {Path(x.file).stem for x in planned.dags} & {"lends", "borrows"} == {"lends"}
+
+
+def test_emulated_dags_are_named_and_cannot_be_deployed_that_way_again(client, deployed):
+    def named():
+        return {each.subject for each in client.health() if each.kind == "emulated_airflow"}
+
+    until(lambda: {"old", "habits"} <= named())
+    with pytest.raises(Refused, match="pin the version of Airflow 2 that you use"):
+        client.deploy(deployed)
 
 
 def test_old_names_and_dates_and_sensors_on_them(client, deployed):

@@ -101,25 +101,15 @@ def test_code_that_reads_earlier_runs_gets_a_note_when_its_dag_is_new(cli, monke
     assert "earlier runs" not in cli("deploy")[2]
 
 
-def test_only_dags_for_airflow_3_are_said_to_run_as_they_are(cli, monkeypatch):
-    monkeypatch.setattr(DagReader, "_read_dags", lambda *args: [facts("a")])
+def test_files_for_airflow_2_are_refused_on_airflow_3(cli, monkeypatch):
+    monkeypatch.setattr(DagReader, "_read_dags", lambda *_: [replace(facts("a"), library="3.3.2")])
     Path("airflow.yaml").write_text("airflow: 3")
-    _, output, error = cli("deploy", "--dry-run")
+    output = cli("deploy", "--dry-run")[1]
     assert "a: runs as it is" in output
     assert "1 as in Airflow" in output
-    assert "Airflow 2" not in output + error
-
     Path("airflow.yaml").write_text("airflow: 2")
-    assert "a: can be deployed" in cli("deploy", "--dry-run")[1]
-    for options in (["--dry-run"], ["--strict"], []):
-        code, output, error = cli("deploy", *options)
-        assert code == 0
-        assert "as it is" not in output
-        assert "as in Airflow" not in output
-        assert "To run them on Airflow 2 itself" in error
-    result = json.loads(cli("deploy", "-o", "json")[1])
-    assert [(x["status"], x["findings"], x["airflow"]) for x in result["dags"]] == [("same", [], 2)]
-    assert any("psycopg 3" in note for note in result["notes"])
+    code, _, error = cli("deploy")
+    assert (code != 0, "pin the version of Airflow 2 that you use" in error) == (True, True)
 
 
 @pytest.mark.parametrize(
@@ -140,18 +130,16 @@ def test_a_wrong_setting_is_reported_with_its_line(root, line):
         ("quay.io/astronomer/astro-runtime:12.6.0", "`apache-airflow==2.10.*`"),
     ],
 )
-def test_the_emulation_warns_with_the_line_that_leaves_it(cli, monkeypatch, image, line):
-    files = [replace(facts("a"), library="3.3.2")]
+def test_an_unpinned_airflow_gets_a_note_with_the_line_to_add(cli, monkeypatch, image, line):
+    files = [replace(facts("a"), library="2.10.5")]
     monkeypatch.setattr(DagReader, "_read_dags", lambda *args: files)
     Path("airflow.yaml").write_text("airflow: 2")
     Path("Dockerfile").write_text(f"# FROM apache/airflow:2.0.0\nFROM {image}")
     assert line in cli("deploy", "--dry-run")[2]
 
-    files[0] = replace(files[0], library="2.10.5")
     Path("requirements.txt").write_text("apache-airflow==2.10.5")
     _, output, error = cli("deploy", "--dry-run")
     assert "a: runs as it is" in output
-    assert "psycopg" not in error
     assert "that you haven't pinned get their newest versions" in error
     Path("constraints.txt").write_text("idna==3\nmarkupsafe==2\npendulum==3\nsqlalchemy==1.4")
     code, _, error = cli("deploy")

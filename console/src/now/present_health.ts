@@ -34,6 +34,7 @@ const TITLES: Record<string, string> = {
   scrub_overdue: "Server * can't check its files",
   backup_failed: "The backup of server * has failed",
   exposed_service: "Service * can be reached without a login",
+  emulated_airflow: "* may run on an emulation of Airflow 2",
   private_notebook: "* shows a private notebook to its viewers",
   bucket: "The bucket is unavailable",
   many_keys: "Keys are running out of room",

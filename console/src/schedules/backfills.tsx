@@ -19,8 +19,7 @@ export function Backfills() {
   const { data, error } = useRead<BackfillPage>(address(["backfills"], { limit: LIMIT }), {
     every: (page) => (page?.items.some(({ state }) => state === "RUNNING") ? LIVE_MS : CALM_MS),
   })
-  // A server of an earlier release has none.
-  if (error && error.status !== 404) return <ProblemText error={error} />
+  if (error) return <ProblemText error={error} />
   if (!data || data.items.length === 0) return null
   return (
     <section className="backfills">

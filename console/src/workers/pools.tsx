@@ -12,8 +12,7 @@ const MAX_NAMED = 5
 /** Pools limit how many tasks use the same database or API. Nothing if there are none. */
 export function Pools() {
   const { data, error } = useRead<PoolList>(address(["pools"]), { every: CALM_MS })
-  // A server of an earlier release has none.
-  if (error && error.status !== 404) return <ProblemText error={error} />
+  if (error) return <ProblemText error={error} />
   if (!data || data.items.length === 0) return null
   return (
     <section className="pools">

@@ -7,8 +7,7 @@ import "./pools.css"
 /** The groups of workers that are reserved for a team. Nothing if there are none. */
 export function Reservations() {
   const { data, error } = useRead<ReservationList>(address(["reservations"]))
-  // A server of an earlier release has none.
-  if (error && error.status !== 404) return <ProblemText error={error} />
+  if (error) return <ProblemText error={error} />
   if (!data || data.items.length === 0) return null
   return (
     <section className="pools">

@@ -124,7 +124,6 @@ def test_which_tasks_start_later_than_in_airflow(rule, upstream, after_mapped, e
         ("No module named 'airflow_client'", 2, "its folder to `paths` in airflow.yaml"),
         ("ValueError: size (while importing pandas/a.py)", 3, "as your Airflow installation"),
         ("No such file or directory: '/opt/airflow/a.json'", 3, "also the working directory"),
-        ("No module named 'airflow.contrib'", 2, "so that the file runs on those"),
     ],
 )
 def test_the_advice_for_an_import_error(error, airflow, advice):

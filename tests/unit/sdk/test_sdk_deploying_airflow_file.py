@@ -9,7 +9,7 @@ import pytest
 
 from grampus.domain.airflow.facts import IMPORTS_VARIABLE, VERSION_VARIABLE
 from grampus.domain.airflow.own_sections import SECTIONS_VARIABLE, add_sections
-from grampus.domain.airflow.versions import DEFAULT_REQUIREMENT
+from grampus.domain.airflow.versions import DEFAULT_REQUIREMENTS, LIMITS_OF_2
 from grampus.errors import InvalidInput
 from grampus.sdk.deploying.airflow.config import read_config
 from grampus.sdk.deploying.airflow.file import (
@@ -88,7 +88,20 @@ def test_accepted_differences_add_up():
 )
 def test_airflow_is_added_unless_its_version_is_chosen(tmp_path, line, gets_default):
     lines = requirements_of(AirflowFile(3, requires=(line,)), tmp_path, [])
-    assert (DEFAULT_REQUIREMENT in lines) == gets_default
+    assert (DEFAULT_REQUIREMENTS[3] in lines) == gets_default
+
+
+@pytest.mark.parametrize(
+    ("given", "added"),
+    [
+        ("numpy", "apache-airflow~=2.10.5"),
+        ("apache-airflow>=2.5", "apache-airflow~=2.10.5"),
+        ("apache-airflow>=2.11", "apache-airflow<3"),
+    ],
+)
+def test_unpinned_files_for_airflow_2_get_airflow_2(tmp_path, given, added):
+    requires, settings = install(tmp_path, {}, requires=(given,))
+    assert (set(requires), settings["constraint-dependencies"]) == ({given, added}, [*LIMITS_OF_2])
 
 
 @pytest.mark.parametrize("version", ["==2.10.5", "[http]~=2.9", "<3", "==2.9.*", "<=2.11"])
@@ -174,7 +187,7 @@ def test_constraints_apply_and_yield_to_own_pins(tmp_path, line, name, field):
 
 def test_constraints_that_nobody_names_are_never_guessed(tmp_path):
     files = {"requirements.txt": "b", "constraints-a.txt": "a==1", "constraints-b.txt": "a==2"}
-    assert install(tmp_path, files) == ([DEFAULT_REQUIREMENT, "b"], {})
+    assert install(tmp_path, files)[0] == [DEFAULT_REQUIREMENTS[2], "b"]
     with pytest.raises(InvalidInput, match="several constraints files"):
         install(tmp_path, {"requirements.txt": "apache-airflow==2.9.3"})
 
@@ -196,8 +209,8 @@ def test_the_url_of_airflows_constraints_chooses_its_version(tmp_path, monkeypat
 
 def test_the_requirements_file_counts_only_without_other_settings(tmp_path):
     (tmp_path / "requirements.txt").write_text("numpy")
-    assert set(requirements_of(AirflowFile(3), tmp_path, [])) == {"numpy", DEFAULT_REQUIREMENT}
-    assert requirements_of(AirflowFile(3, requires=()), tmp_path, []) == (DEFAULT_REQUIREMENT,)
+    assert set(requirements_of(AirflowFile(3), tmp_path, [])) == {"numpy", DEFAULT_REQUIREMENTS[3]}
+    assert requirements_of(AirflowFile(3, requires=()), tmp_path, []) == (DEFAULT_REQUIREMENTS[3],)
     assert requirements_of(AirflowFile(3, python="/bin/python"), tmp_path, []) == ()
 
 

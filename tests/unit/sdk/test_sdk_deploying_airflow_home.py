@@ -68,7 +68,6 @@ def test_the_home_has_the_paths_of_the_container(tmp_path, dags, files, expected
         (None, [], {"default": ["a", ""]}, "do not share a disk"),
         (None, [], {"default": "a", "gpu": ""}, "may not share a disk"),
         (None, [], {"default": [""]}, "no lasting disk"),
-        (None, [], {"default": [None]}, "newer servers and workers"),
         ("shared", [""], {"default": "ab"}, "shop: "),
         ("shared", [], {"default": "a", "gpu": "b"}, "no lasting disk"),
         (None, ["shop"], {"default": "a", "gpu": "b"}, "no lasting disk"),
@@ -76,7 +75,6 @@ def test_the_home_has_the_paths_of_the_container(tmp_path, dags, files, expected
         (None, [""], {"default": "ab"}, "None: .*`home: shared`"),
         (None, ["old"], {"default": "a"}, "shop: .*no longer see .* project old"),
         ("private", ["shop"], {"default": [""]}, "^: .*no longer see"),
-        ("private", [], {"default": [None]}, "None: $"),
     ],
 )
 def test_a_new_project_chooses_unless_its_workers_share_a_disk(asked, deployed, disks, expected):
@@ -90,7 +88,6 @@ def test_a_new_project_chooses_unless_its_workers_share_a_disk(asked, deployed, 
     layout = AirflowHome(paths=OPT, folders=("data", "logs"))
     choice = HomeChoice("shop", asked, layout, deployed, workers)
     try:
-        choice.check_release()
         choice.check(disks)
         outcome = f"{choice.home and choice.home.project}: {' '.join(choice.notes())}"
     except InvalidInput as error:
@@ -123,11 +120,3 @@ def test_a_search_through_a_link_to_the_top_is_refused(file):
     assert not check_loops(AirflowHome(links={"dags": "etl"}), bundle.getvalue())
     with pytest.raises(InvalidInput, match="into a folder dags/"):
         check_loops(AirflowHome(links={"dags": "."}), bundle.getvalue())
-
-
-def test_the_emulation_gets_no_home():
-    for asked in (None, "private", "shared"):
-        choice = HomeChoice("shop", asked, AirflowHome(paths=OPT), [], [], is_emulated=True)
-        assert (choice.home, list(choice.notes())) == (None, [])
-    with pytest.raises(InvalidInput, match="Airflow 2 itself"):
-        choice.check(["default"])

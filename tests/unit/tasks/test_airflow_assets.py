@@ -69,7 +69,7 @@ def test_a_run_never_continues_without_its_events():
 
 def test_only_the_unknown_field_of_events_is_reported():
     tree = ast.parse("inlet_events[a][-1].created_dagruns")
-    assert [x.difference for x in likely_failures(tree, "3.3.2", True)] == ["no_effect"]
+    assert [x.difference for x in likely_failures(tree, "3.3.2")] == ["no_effect"]
 
 
 def test_deploy_names_the_assets_that_nothing_produces():
@@ -86,10 +86,9 @@ def test_deploy_names_the_assets_that_nothing_produces():
     assert needed_definitions(verdicts[0].workflow.tasks[0]) == 11
 
 
-@pytest.mark.parametrize(("id", "text"), [("sales", "no effect"), ("sale", "no such DAG")])
-def test_a_replacement_without_effect_is_refused(id, text):
-    folder = Folder(Settings(3, schedules={id: None}))
-    with pytest.raises(InvalidInput, match=text):
+def test_the_schedule_of_an_unknown_dag_cannot_be_replaced():
+    folder = Folder(Settings(3, schedules={"sale": None}))
+    with pytest.raises(InvalidInput, match="no such DAG"):
         check_replaced_schedules([FileFacts("d.py", (DagFacts("sales", ()),))], folder)
 
 

@@ -81,9 +81,8 @@ def test_dags_that_need_each_other_show_only_their_own_errors():
 
 def test_only_code_that_works_in_airflow_3_holds_a_dag_back():
     tree = ast.parse("provide_session\ntask_state_store\nf(include_prior_dates=True)")
-    found = likely_failures(tree, "3.3.2", True)
+    found = likely_failures(tree, "3.3.2")
     assert [x.difference for x in found] == ["minor", "may_fail", "minor"]
-    assert [x.difference for x in likely_failures(tree, "3.3.2")] == ["may_fail"] * 3
 
 
 def test_a_finding_belongs_to_the_dag_around_it():

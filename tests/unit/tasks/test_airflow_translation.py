@@ -41,14 +41,12 @@ def test_refusals_cannot_be_accepted(name):
     assert name in finding.text
 
 
-@pytest.mark.parametrize("name", tables.DIFFERENT)
+@pytest.mark.parametrize("name", sorted(tables.DIFFERENT.keys() - {"sla", *ALWAYS_MINOR}))
 def test_a_difference_has_to_be_accepted(name):
     difference = tables.DIFFERENT[name][0]
     assert difference in tables.DIFFERENCES
-    # Only the emulation holds back a DAG without a schedule for these.
-    airflow = 2 if name in ("deferrable", "sla", *ALWAYS_MINOR) else 3
     dags = dag("x", uses=(name,)), dag("y", uses=(name,))
-    found = verdicts(*dags, airflow=airflow, accept={difference: ["x"]})
+    found = verdicts(*dags, accept={difference: ["x"]})
     assert [each.workflow is not None for each in found] == [True, False]
 
 

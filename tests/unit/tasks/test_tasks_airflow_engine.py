@@ -191,3 +191,19 @@ def test_paths_of_airflows_image_are_found_in_code_that_a_dag_imports(tmp_path, 
     helper.__file__ = str(tmp_path / "helper.py")
     found = image_paths.uses_of_missing_homes(tmp_path, tmp_path / "dags/a.py")
     assert found == {"dags/a.py:2": gone, "helper.py:1": gone}
+
+
+@pytest.mark.parametrize(
+    ("version", "accepts", "is_deployed", "runs"),
+    [
+        ("3.3.2", False, True, True),
+        ("3.3.2", True, False, False),
+        ("3.2.2", False, True, False),
+        ("3.2.2", True, True, True),
+        ("2.10.5", True, True, True),
+    ],
+)
+def test_only_deployed_dags_are_emulated(monkeypatch, version, accepts, is_deployed, runs):
+    monkeypatch.setattr(library, "version", lambda: version)
+    with nullcontext() if runs else pytest.raises(TaskFailure, match="version of Airflow 2"):
+        library.check_version(Settings(2, untested=accepts), is_deployed)

@@ -171,23 +171,16 @@ def test_a_deferred_task_holds_what_its_airflow_counts(monkeypatch, version, poo
     assert held_by(task, Settings(3, include_deferred=("db",))) == held
 
 
-@pytest.mark.parametrize(
-    ("airflow", "version", "slots", "difference"),
-    [
-        (2, "2.10.5", 0, "mapped_branches"),
-        (3, "3.3.2", 0, "mapped_branches"),
-        (2, "3.3.2", 1, "deferred_keeps_slot"),
-    ],
-)
-def test_only_the_emulation_waits_in_slots(airflow, version, slots, difference):
+@pytest.mark.parametrize(("airflow", "version"), [(2, "2.10.5"), (3, "3.3.2")])
+def test_a_waiting_task_needs_no_slot(airflow, version):
     uses = ("deferrable", f"a mapped branch in Airflow {version[0]}")
     dag = DagFacts("w", (TaskFacts("a", decides=True, pokes=True, uses=uses),))
     files, accept = [FileFacts("w.py", (dag,), library=version)], {"deferred_keeps_slot": None}
     (new,) = translate(files, Folder(Settings(airflow)))
-    assert ([each.difference for each in new.findings], new.workflow) == ([difference], None)
+    assert ([each.difference for each in new.findings], new.workflow) == (["mapped_branches"], None)
     (deployed,) = translate(files, Folder(Settings(airflow), accept=accept, workflows=["w"]))
     (task,) = deployed.workflow.tasks
-    assert (task.slots, frees_slots(task)) == (slots, not slots)
+    assert (task.slots, frees_slots(task)) == (0, True)
 
 
 @pytest.mark.parametrize("inherits", [True, False])

@@ -55,7 +55,7 @@ class ResourcesAnswer(Answer):
     disk: str | None = Field(
         default=None,
         description="ID of the directory for checkpoints and Airflow's homes, which workers may"
-        " share. Empty if it has no lasting one, and null for earlier releases.",
+        " share. Empty if it has no lasting one.",
     )
 
 

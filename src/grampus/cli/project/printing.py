@@ -8,7 +8,6 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from grampus.cli.output import escape, note, paint, print_data
-from grampus.domain.airflow.versions import is_emulated
 from grampus.domain.datasets.joining import describe_joining
 from grampus.errors import Problem
 
@@ -54,13 +53,11 @@ def print_dags(result: Deployment) -> None:
     from grampus.domain.airflow.tables import NOTED
     from grampus.sdk.deploying.airflow.problems import blocking_problems
 
-    # The emulation has another library and other providers, which no check covers.
-    is_upgraded = any(is_emulated(dag.airflow, dag.library) for dag in result.dags)
-    verdict = "can be deployed, but test it first" if is_upgraded else "runs as it is"
-    same = "without detected differences" if is_upgraded else "as in Airflow"
     for dag in result.dags if result.dry_run else ():
         if all(finding.difference in NOTED for finding in dag.findings):
-            text = "can be deployed, with the differences in the notes" if dag.findings else verdict
+            text = "runs as it is"
+            if dag.findings:
+                text = "can be deployed, with the differences in the notes"
             print(escape(str(Problem(text, dag.file, dag.line, dag.dag))))
         for finding in dag.findings:
             if finding.accepted and finding.difference not in NOTED:
@@ -70,7 +67,7 @@ def print_dags(result: Deployment) -> None:
     counts = Counter(dag.status for dag in result.dags)
     left_out = sum(not dag.deployable for dag in result.dags)
     print(
-        f"DAGs: {counts['same']} {same}, {counts['differs']} with differences,"
+        f"DAGs: {counts['same']} as in Airflow, {counts['differs']} with differences,"
         f" {counts['refused']} refused ({left_out} left out)",
         flush=True,
     )

@@ -33,7 +33,7 @@ class Settings(Struct, frozen=True, omit_defaults=True):
     plugins: str = "plugins"
     #: The ids of the task's groups, unless they are the prefixes of its id.
     group_ids: tuple[str, ...] | None = None
-    #: The client that has deployed it knows assets, and DAGs that variables shape.
+    #: Whether its tasks publish the events of assets. Only earlier releases deployed DAGs without.
     assets: bool = False
     #: By DAG id, the cron line that replaces its schedule, or None for manual runs only.
     schedules: dict[str, str | None] = {}

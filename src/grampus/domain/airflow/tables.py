@@ -7,9 +7,9 @@ import re
 from collections.abc import Iterable, Iterator
 
 from grampus.domain.airflow.facts import Finding
-from grampus.domain.airflow.versions import is_emulated
 
-#: The names that `accept` in airflow.yaml takes.
+#: The names that `accept` in airflow.yaml takes. No DAG has `deferred_keeps_slot` or
+#: `no_asset_events`, but files list them.
 DIFFERENCES = (
     "late_start", "other_ticks", "deferred_keeps_slot", "no_effect", "no_asset_events",
     "missing_dag", "may_fail", "untested_version", "changed_dates", "other_settings", "no_email",
@@ -28,7 +28,7 @@ TRANSLATED = frozenset({
     "depends_on_past", "ignore_first_depends_on_past", "priority_weight", "weight_rule", "queue",
     "pool", "pool_slots", "execution_timeout", "trigger_rule", "max_active_tis_per_dagrun",
     "max_active_tis_per_dag", "task_concurrency", "schedule_interval", "timetable", "concurrency",
-    "wait_for_downstream",
+    "wait_for_downstream", "deferrable",
 })  # fmt: skip
 #: Arguments that Airflow's library handles inside the attempt.
 BY_LIBRARY = frozenset({
@@ -72,8 +72,6 @@ DIFFERENT = {
         "mapped_branches",
         "its trigger rule looks at its own map index, while Airflow 2 may look at all of them",
     ),
-    "deferrable": ("deferred_keeps_slot", "it keeps its slot and its pool while it's deferred"),
-    "outlets": ("no_asset_events", "its outlets publish no events until you pin your Airflow"),
     "mail": ("no_email", "no email is sent until you add the connection smtp_default"),
     "mail in Airflow 2": (
         "no_email",
@@ -95,7 +93,6 @@ REFUSED = {
     "an operator that asks a person": "use an `approve` task in a Grampus workflow",
     "a task's own end_date": "raise AirflowSkipException after that date",
     "@asset": "use @dag and @task",
-    "a schedule on assets": "pin your version of Airflow",
     "a schedule on an asset alias": f"schedule on the assets themselves, or {REPLACE_SCHEDULE}",
     "a schedule with asset partitions": REPLACE_SCHEDULE,
     "a schedule on datasets with an end_date or a future start_date": "remove that date",
@@ -111,7 +108,6 @@ _UNAVAILABLE = {
         "Airflow's database",
     ),
     **dict.fromkeys(("task_state_store", "asset_state_store"), "Airflow's state store"),
-    **dict.fromkeys(("inlet_events", "triggering_asset_events"), "asset events"),
     "include_prior_dates": "the XComs of earlier runs",
     "fail_when_dag_is_paused": "the record of the other DAG",
 }  # fmt: skip
@@ -132,7 +128,6 @@ _IMPORT_ADVICE_OF_3 = {
 }
 #: The provider is installed, but lacks a module or a name.
 _REMOVED = re.compile(r"(named|from) 'airflow\.providers\.[\w.]+\.(operators|sensors|hooks)\b")
-_OF_AIRFLOW = re.compile(r"'airflow[.']|subdag|[Ii]nvalid arguments")
 _OF_VERSION_2 = (
     "schedule_interval", "days_ago", "provide_context", "airflow.operators.", "'concurrency'",
 )  # fmt: skip
@@ -153,7 +148,7 @@ def starts_late(rule: str, upstream: int, after_mapped: bool) -> bool:
     return rule in _LATE_RULES and (after_mapped or upstream > (0 if rule == "always" else 1))
 
 
-def likely_failures(tree: ast.AST, library: str = "", has_assets: bool = False) -> list[Finding]:
+def likely_failures(tree: ast.AST, library: str = "") -> list[Finding]:
     """Warns of code that fails when it runs. This is only an early notice: the attempt checks."""
     found: dict[str, Finding] = {}
     for node in ast.walk(tree):
@@ -168,21 +163,21 @@ def likely_failures(tree: ast.AST, library: str = "", has_assets: bool = False) 
                 pass
             case _:
                 continue
-        if has_assets and name == "created_dagruns":
+        if name == "created_dagruns":
             text = "the created_dagruns of an asset event may be empty, even if it has started runs"
             found.setdefault(name, Finding(text, node.lineno, difference="no_effect"))
         if (needed := _UNAVAILABLE.get(name)) is None or library.startswith("2."):
             continue
-        if has_assets and needed == "Airflow's database":
+        if needed == "Airflow's database":
             text = f"{name} needs {needed}, so code that uses it fails, as it does in Airflow 3"
             found.setdefault(name, Finding(text, node.lineno, difference=MINOR))
-        elif has_assets and name == "include_prior_dates":
+        elif name == "include_prior_dates":
             text = (
                 f"{name} lists the values of several runs oldest first, while Airflow leaves the"
                 " order to its database. To get only the latest one, pass map_indexes=-1"
             )
             found.setdefault(name, Finding(text, node.lineno, difference=MINOR))
-        elif not (has_assets and needed == "asset events"):
+        else:
             text = f"{name} needs {needed}, so code that uses it fails"
             found.setdefault(name, Finding(text, node.lineno, difference="may_fail"))
     return list(found.values())
@@ -200,7 +195,4 @@ def with_advice(error: str, airflow: int, library: str = "") -> str:
     text = next((text for key, text in advice.items() if key in error), "")
     if _REMOVED.search(error):
         text = "This version of the provider doesn't have it: see its changelog"
-    if is_emulated(airflow, library) and _OF_AIRFLOW.search(error):
-        text = f"{text}. Or pin" if text else "Pin"
-        text += " your version of Airflow 2 and its providers, so that the file runs on those"
     return f"{error}. {text}" if text else error

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 #: Grampus calls private parts of Airflow's library, so each minor version has to be tested.
 TESTED_VERSIONS = ("2.9", "2.10", "2.11", "3.1", "3.2", "3.3")
-#: For projects that pin no version. The emulation of Airflow 2 is tested only on this one.
-DEFAULT_VERSION = "3.3"
-DEFAULT_REQUIREMENT = "apache-airflow~=3.3.2"
+#: For projects that pin no version, by the version that their files were written for. The newest
+#: providers for 2.10 are from the time of Airflow 2, while those for 2.11 follow Airflow 3.
+DEFAULT_REQUIREMENTS = {2: "apache-airflow~=2.10.5", 3: "apache-airflow~=3.3.2"}
 #: The newest Python that each version supports, where Grampus supports a newer one.
 NEWEST_PYTHON = {"2.9": (3, 12), "2.10": (3, 12), "2.11": (3, 12), "3.1": (3, 13)}
 #: Airflow 2 sets no upper bound on these libraries, and fails with their newer releases.
@@ -26,33 +26,26 @@ def successor_of(version: str) -> str | None:
     return _SUCCESSORS.get(minor_of(version))
 
 
-def is_emulated(written_for: int, library: str) -> bool:
-    """Returns True if files for Airflow 2 run on another library than their own."""
-    return written_for == 2 and not library.startswith("2.")
-
-
 def why_unsupported(library: str, written_for: int, accepts_untested: bool) -> str:
     """Returns why files can't run on this version of Airflow, with the fix, or ""."""
     minor, found = minor_of(library), f"your requirements install Airflow {library}"
     if library.startswith("2.") and written_for == 3:
         return f"{found}, but airflow.yaml says `airflow: 3`: change that to `airflow: 2`"
+    if library.startswith("3.") and written_for == 2:
+        return (
+            f"{found}, but airflow.yaml says `airflow: 2`: pin the version of Airflow 2 that you"
+            " use, or change that to `airflow: 3`"
+        )
     if successor := successor_of(library):
         return (
             f"{found}, but Grampus supports {_SUPPORTED}: pin apache-airflow=={successor} and"
             " packages that fit it, or let `grampus import airflow` choose them from a capture"
         )
     if minor not in TESTED_VERSIONS and not library.startswith("3."):
-        nearest = "2.9.3" if library.startswith(("1.", "2.")) else f"{DEFAULT_VERSION}.*"
+        nearest = "2.9.3" if library.startswith(("1.", "2.")) else f"{TESTED_VERSIONS[-1]}.*"
         return f"{found}, but Grampus supports {_SUPPORTED}: pin apache-airflow=={nearest}"
-    if accepts_untested:
-        return ""
-    anyway = "or add `accept: [untested_version]` to airflow.yaml"
-    if is_emulated(written_for, library) and minor != DEFAULT_VERSION:
-        return (
-            f"{found}, but airflow.yaml says `airflow: 2`: change that to `airflow: 3`, or pin the"
-            f" version of Airflow 2 that you use, {anyway}"
-        )
-    if minor not in TESTED_VERSIONS:
+    if minor not in TESTED_VERSIONS and not accepts_untested:
+        anyway = "or add `accept: [untested_version]` to airflow.yaml"
         return f"{found}, but Grampus is tested with {_SUPPORTED}: pin one of those, {anyway}"
     return ""
 

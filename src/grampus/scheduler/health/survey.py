@@ -14,11 +14,12 @@ from grampus.domain.health.crowding import judge_open_keys, judge_usage, usage_o
 from grampus.domain.health.damage import judge_damage
 from grampus.domain.health.settings import judge_look_ups, judge_settings
 from grampus.ledger.access.scopes import list_with_all_keys
+from grampus.ledger.airflow.emulated import list_emulated
 from grampus.ledger.apply_versions import SHARE_VERSION
 from grampus.ledger.health import queries
 from grampus.ledger.health.usage import read_usage
 from grampus.ledger.notes.rights_queries import list_published_in_homes
-from grampus.ledger.runs.events import TickDone, WorkerDraining, WorkerMarkedSilent
+from grampus.ledger.runs.events import TickDone, WorkerDraining, WorkerMarkedSilent, WorkflowApplied
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.services.queries.exposure import list_exposed
@@ -39,6 +40,9 @@ class Survey:
         self._schedules: set[str] | None = None
         #: The published workflows that run a private notebook. None stands for any.
         self._in_homes: list[str] | None = None
+        #: The DAGs that were emulated at the last look, and all that were published since. None
+        #: stands for any.
+        self._may_be_emulated: set[str] | None = None
         #: Since when each group has been without a worker for its work, in ms since boot.
         self._unserved: dict[str, int] = {}
         #: The workers that had a condition at the last call of `find`, by name.
@@ -49,6 +53,8 @@ class Survey:
         for event in events:
             if isinstance(event, WorkerMarkedSilent | WorkerDraining):
                 self._may_have_silent = True
+            elif isinstance(event, WorkflowApplied) and self._may_be_emulated is not None:
+                self._may_be_emulated.add(event.workflow)
             elif isinstance(event, TickDone) and event.outcome == "skipped":
                 if self._schedules is not None:
                     self._schedules.add(event.workflow)
@@ -65,6 +71,7 @@ class Survey:
             *await self._find_unserved(scheduler, listed),
             *await self._find_skipping(),
             *await self._find_private_notebooks(),
+            *await self._find_emulated(),
             *rules.judge_exposed(await self._query(list_exposed)),
             *rules.judge_bucket(await self._query(queries.read_bucket_problems)),
             *(each for usage in await self._query(read_usage) for each in judge_usage(usage)),
@@ -155,6 +162,12 @@ class Survey:
         if self._in_homes != []:
             self._in_homes = await self._query(list_published_in_homes, self._in_homes)
         return list(rules.judge_private_notebooks(self._in_homes or ()))
+
+    async def _find_emulated(self) -> list[Condition]:
+        among, self._may_be_emulated = self._may_be_emulated, set()
+        found = [] if among == set() else await self._query(list_emulated, among)
+        self._may_be_emulated.update(found)
+        return list(rules.judge_emulated(found))
 
     async def _find_skipping(self) -> list[Condition]:
         names = None if self._schedules is None else sorted(self._schedules)

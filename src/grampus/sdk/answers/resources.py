@@ -56,7 +56,7 @@ class WorkerResources(Struct, frozen=True, kw_only=True):
     `unoffered_gpus`: number of its GPUs, if it runs without `--gpus`.
     `reserved`: the tasks for which it keeps room.
     `disk`: the ID of its directory for checkpoints and Airflow's homes; "" if it has no lasting
-        one, and None for earlier releases.
+        one.
     """
 
     labels: dict[str, str] = {}

@@ -52,7 +52,7 @@ def arguments_of(kind: Any) -> list[str]:
     return [x for x in inspect.signature(kind.__init__).parameters if x not in ("self", "kwargs")]
 
 
-def describe(dag: Any, lines: Lines, now: int, has_assets: bool = False) -> DagFacts:
+def describe(dag: Any, lines: Lines, now: int) -> DagFacts:
     deciding = deciding_tasks(dag)
     weights = {x.task_id: x.priority_weight - 1 for x in dag.tasks if x.priority_weight != 1}
     uses = [x for x in arguments_of(DAG) if x not in SUPPORTED and getattr(dag, x, None)]
@@ -74,8 +74,6 @@ def describe(dag: Any, lines: Lines, now: int, has_assets: bool = False) -> DagF
         uses=tuple(uses),
         max_failed_runs=max(dag.max_consecutive_failed_dag_runs, 0),
     )
-    if not has_assets:
-        return _with_schedule(facts, dag, now)
     return _with_task_dates(_with_assets(facts, dag, now), dag, now)
 
 
@@ -109,7 +107,7 @@ def _with_assets(facts: DagFacts, dag: Any, now: int) -> DagFacts:
         return replace(facts, findings=(Finding(text, facts.line, "", MINOR),))
     dates = {name: getattr(dag, name) for name in ("start_date", "catchup", "tasks")}
     dates["end_date"] = _latest(dag)
-    return _with_schedule(facts, SimpleNamespace(timetable=timetable, **dates), now, True)
+    return _with_schedule(facts, SimpleNamespace(timetable=timetable, **dates), now)
 
 
 def _has_only_past_events(timetable: Any, now: int) -> bool:
@@ -150,17 +148,15 @@ def deciding_tasks(dag: Any) -> set[str]:
     return last or {task.task_id for task in dag.leaves}
 
 
-def _with_schedule(facts: DagFacts, dag: Any, now: int, is_replaceable: bool = False) -> DagFacts:
+def _with_schedule(facts: DagFacts, dag: Any, now: int) -> DagFacts:
     def refused(what: str) -> DagFacts:
         text = f"{what} isn't supported: use a cron line with five fields, or a timedelta"
-        text += f", or {REPLACE_SCHEDULE}" if is_replaceable else ""
+        text += f", or {REPLACE_SCHEDULE}"
         return replace(facts, findings=(Finding(text, facts.line),))
 
     kind = type(dag.timetable).__name__
     if kind in ("NullTimetable", "OnceTimetable"):
         return replace(facts, once=kind == "OnceTimetable")
-    if not is_replaceable and ("Asset" in kind or "Dataset" in kind):
-        return replace(facts, uses=(*facts.uses, "a schedule on assets"))
     if kind not in _PERIODIC or not type(dag.timetable).__module__.startswith(_BUILT_IN):
         return refused(f"the timetable {kind}")
     core = core_timetable(dag)

@@ -16,7 +16,6 @@ import msgspec
 
 from grampus.clock import SystemClock
 from grampus.domain.airflow.facts import Settings
-from grampus.domain.airflow.versions import is_emulated
 from grampus.tasks.airflow import library
 from grampus.tasks.airflow.airflow_2.library import load_airflow_2
 from grampus.tasks.airflow.engine.attempt import Attempt, Outcome
@@ -50,9 +49,7 @@ def warm_up() -> None:
 
 def run(attempt: Attempt) -> Outcome:
     settings = msgspec.convert(attempt.step.settings, Settings)
-    library.check_version(settings)
-    if is_emulated(settings.airflow, library.version()):
-        settings = msgspec.structs.replace(settings, assets=False, schedules={})
+    library.check_version(settings, is_deployed=bool(attempt.step.file))
     root = Path(attempt.spec.bundle or ".").absolute()
     # Without a fork server, importing Airflow may need the project's code: an XCom backend, say.
     library.import_from(root, settings)
@@ -65,7 +62,7 @@ def run(attempt: Attempt) -> Outcome:
     _load()
     from grampus.tasks.airflow import names, parsing, reading, runtime
 
-    if not is_emulated(settings.airflow, library.version()):
+    if not library.is_emulating(settings):
         library.add_own_sections()
         library.export_paths(root, settings)
         watch_backends(names.conf, attempt.cluster)
@@ -92,7 +89,7 @@ def run(attempt: Attempt) -> Outcome:
     if attempt.step.role == "callbacks":
         return runtime.run_callbacks(dag, supervisor)
     task = dag.task_dict[attempt.step.task]
-    if not is_emulated(settings.airflow, library.version()):
+    if not library.is_emulating(settings):
         share_packages()
     if attempt.killed:
         runtime.report_retry(task, supervisor)
@@ -102,7 +99,7 @@ def run(attempt: Attempt) -> Outcome:
 def _compare_options(dag: Any, settings: Settings) -> None:
     from grampus.tasks.airflow.describing import describe, options_digest
 
-    if options_digest(describe(dag, {}, SystemClock().now(), has_assets=True)) != settings.options:
+    if options_digest(describe(dag, {}, SystemClock().now())) != settings.options:
         warn(
             "the DAG's schedule, operators, retries or limits have changed since it was deployed:"
             f" {deploy_again()}"

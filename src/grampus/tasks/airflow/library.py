@@ -20,6 +20,8 @@ from grampus.tasks.failure import TaskFailure
 
 #: What the runner imports, and Airflow doesn't require.
 _RUNNER_PACKAGES = ("cloudpickle", "cronsim", "msgspec")
+#: The only version of Airflow on which the emulation is tested.
+_EMULATOR = "3.3."
 
 
 @cache
@@ -40,9 +42,16 @@ def is_before(major: int, minor: int) -> bool:
     return tuple(map(int, version().split(".")[:2])) < (major, minor)
 
 
-def check_version(settings: Settings) -> None:
+def is_emulating(settings: Settings) -> bool:
+    """Returns True if files for Airflow 2 run on Airflow 3, as earlier releases deployed them."""
+    return settings.airflow == 2 and not is_airflow_2()
+
+
+def check_version(settings: Settings, is_deployed: bool = False) -> None:
     """Raises TaskFailure if the DAGs can't run on this Airflow, or Airflow on this Python."""
-    text = why_unsupported(version(), settings.airflow, settings.untested)
+    may_emulate = is_deployed and (settings.untested or version().startswith(_EMULATOR))
+    written_for = 3 if may_emulate and is_emulating(settings) else settings.airflow
+    text = why_unsupported(version(), written_for, settings.untested)
     if text := text or why_wrong_python(version(), sys.version_info[:2]):
         raise TaskFailure(text)
 

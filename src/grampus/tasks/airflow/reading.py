@@ -76,7 +76,7 @@ def read_folder(root: Path, supervisor: Supervising) -> list[FileFacts]:
     hooks = uncalled_hooks()
 
     def complete(dag: DagFacts) -> DagFacts:
-        return with_hooks(_with_ticks_compared(dag, supervisor.settings.assets), hooks)
+        return with_hooks(_with_ticks_compared(dag), hooks)
 
     found = [replace(file, dags=tuple(map(complete, file.dags))) for file in found]
     return sorted(without_imported_dags(found), key=lambda file: file.path)
@@ -129,7 +129,7 @@ def _read_file(root: Path, name: str, supervisor: Supervising) -> FileFacts:
     if supervisor.refusal:
         return FileFacts(name, error=Finding(supervisor.refusal))
     module = ast.parse(path.read_bytes() if path.suffix == ".py" else "")
-    find = partial(likely_failures, library=version(), has_assets=supervisor.settings.assets)
+    find = partial(likely_failures, library=version())
     facts = [_describe(dags[each], lines, supervisor) for each in sorted(dags)]
     facts = with_findings(facts, module, find)
     facts = [replace(dag, origin=origins.get(id(dags[dag.id]), "")) for dag in facts]
@@ -155,15 +155,14 @@ def _describe(dag: Any, lines: Lines, supervisor: Supervising) -> DagFacts:
     settings = supervisor.settings
     replace_schedule(dag, settings)
     try:
-        facts = describe(dag, lines, SystemClock().now(), settings.assets)
+        facts = describe(dag, lines, SystemClock().now())
     except Exception as error:  # The file's other DAGs can still be deployed.
         traceback.print_exc()
         line = lines.get((dag.dag_id, ""))
         return DagFacts(dag.dag_id, (), line, findings=(Finding(one_line(error), line),))
     read = _without_caches(sorted(supervisor.cluster.variables))
-    if settings.assets:
-        facts = replace(facts, options=options_digest(facts))
-    if read and settings.assets:
+    facts = replace(facts, options=options_digest(facts))
+    if read:
         facts = with_variables(facts, dag, read)
     return replace(facts, is_rescheduled=dag.dag_id in settings.schedules)
 
@@ -189,9 +188,9 @@ def _record_lines(file: str) -> Lines:
     return lines
 
 
-def _with_ticks_compared(dag: DagFacts, has_notes: bool) -> DagFacts:
+def _with_ticks_compared(dag: DagFacts) -> DagFacts:
     if dag.timetable and dag.timetable.cron and (text := _other_tick(dag.timetable)):
-        serious = _other_tick(dag.timetable, by_clock=True) if has_notes else text
+        serious = _other_tick(dag.timetable, by_clock=True)
         finding = Finding(serious or text, dag.line, "", "other_ticks" if serious else MINOR)
         return replace(dag, findings=(*dag.findings, finding))
     return dag

@@ -53,10 +53,6 @@ def check_replaced_schedules(files: list[FileFacts], folder: Folder) -> None:
     """Raises InvalidInput if an entry of `schedules` would have no effect."""
     dags = {dag.id: dag for file in files for dag in file.dags}
     for id in folder.settings.schedules:
-        if id in dags and not dags[id].is_rescheduled:
-            text = "has no effect until you pin your version of Airflow and upgrade your workers"
-        elif id not in dags and not any(file.error for file in files):
+        if id not in dags and not any(file.error for file in files):
             text = f"there is no such DAG{did_you_mean(id, dags)}"
-        else:
-            continue
-        raise InvalidInput([Problem(text, AIRFLOW_FILE, field=f"schedules.{id}")])
+            raise InvalidInput([Problem(text, AIRFLOW_FILE, field=f"schedules.{id}")])

@@ -13,7 +13,7 @@ import msgspec
 
 from grampus.domain.airflow.facts import FileFacts, Settings
 from grampus.domain.airflow.tasks import plain_name
-from grampus.domain.airflow.versions import is_emulated
+from grampus.domain.airflow.versions import why_unsupported
 from grampus.errors import GrampusError, InvalidInput, NotFound, Problem, Refused
 from grampus.http_client.attempt_client import is_outage
 from grampus.http_client.transport import Transport
@@ -65,12 +65,6 @@ _PATIENCE_S = 3600
 #: How long the servers may stay silent meanwhile. Installing packages can keep a node very busy.
 _SILENCE_S = 300
 _NO_ANSWER = "the server isn't responding; still waiting"
-_EMULATION_RISK = (
-    "you haven't pinned Airflow 2, so your DAGs run on Airflow 3's library and newer providers,"
-    " which can change what they do without an error. For example, PostgresHook may now use"
-    " psycopg 3, which turns `interval '%s days'` into `interval '$1 days'`, so a cleanup deletes"
-    " the wrong rows. To run them on Airflow 2 itself, "
-)
 
 
 @dataclass
@@ -119,24 +113,20 @@ class DagReader(StartOperations, OutputOperations, ClusterOperations):
             find_layout(project.root, bundle, folder.settings, folder.env),
             self._deployed_homes(members),
             self.workers(),
-            is_emulated=file.airflow == 2 and packages.has_default,
         )
-        choice.check_release()
         folder = replace(folder, home=choice.home)
         reading = Loaded(reading_workflow(folder), bundle, project.root)
         try:
             files = self._read_dags(reading, progress)
-        except Refused as error:
-            if folder.python and "unknown field `home`" in str(error):
-                progress(f"Airflow's home needs a newer Grampus in {folder.python}: upgrade it")
-            elif not (packages.is_complete or packages.has_default):
+        except Refused:
+            if not (packages.is_complete or packages.has_default):
                 progress(f"the newest libraries may not work with your Airflow: {FREEZE_ADVICE}")
             raise
         library = files[0].library if files else ""
+        # The worker checks this too, unless it is of 0.7.
+        if text := library and why_unsupported(library, file.airflow, folder.settings.untested):
+            raise InvalidInput([Problem(text, display_path(str(project.root / AIRFLOW_FILE)))])
         check_replaced_schedules(files, folder)
-        if is_emulated(file.airflow, library):
-            settings = msgspec.structs.replace(folder.settings, assets=False)
-            folder = replace(folder, settings=settings)
         if text := _version_note(project.root, file, packages, library):
             project.notes.append(Problem(text))
         pools = {*project.file.pools, *(pool.name for pool in Pools(self._transport).list())}
@@ -147,7 +137,6 @@ class DagReader(StartOperations, OutputOperations, ClusterOperations):
             choice,
             deployed={*choice.deployed, *homes_in(joining)},
             workers=self.workers(),
-            is_emulated=is_emulated(file.airflow, library),
         )
         folder, assumed = (
             replace(folder, pools=pools, workflows=workflows, home=choice.home),
@@ -160,8 +149,7 @@ class DagReader(StartOperations, OutputOperations, ClusterOperations):
         files = [self._with_changed_dates(each, folder, file.env) for each in files]
         others = unapplied(find_settings(project.rule), folder.env, file.env)
         project.notes += notes_about(others, with_dates=not folder.lists(OTHER_SETTINGS, ""))
-        if not is_emulated(file.airflow, library):
-            files = [_with_other_settings(each, others, folder) for each in files]
+        files = [_with_other_settings(each, others, folder) for each in files]
         if CHANGED_DATES in file.accepted:
             text = f"after this deployment, remove {CHANGED_DATES} from `accept`"
             project.notes.append(Problem(f"{text}, so that the next change doesn't go unnoticed"))
@@ -242,16 +230,12 @@ def _with_other_settings(file: FileFacts, settings: list[Setting], folder: Folde
 
 def _version_note(root: Path, file: AirflowFile, packages: Packages, library: str) -> str:
     """Returns a warning if the DAGs may run on other versions than they do today, or ""."""
-    if is_emulated(file.airflow, library):
-        if file.interpreter:
-            return f"{_EMULATION_RISK}install it in {file.interpreter}"
-        return _EMULATION_RISK + pinning_advice(root, 2)
     if packages.is_complete:
         return ""
     if packages.has_default:
         return (
             f"you haven't pinned Airflow, so your DAGs run on {library} with the newest providers."
-            f" To keep the versions that you use today, {pinning_advice(root, 3)}"
+            f" To keep the versions that you use today, {pinning_advice(root, file.airflow)}"
         )
     return (
         "providers and libraries that you haven't pinned get their newest versions. To keep those"

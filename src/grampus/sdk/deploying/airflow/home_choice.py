@@ -28,31 +28,20 @@ class HomeChoice:
     #: The projects whose homes its deployed DAGs use. "" stands for a private one.
     deployed: Collection[str]
     workers: Sequence[Worker]
-    is_emulated: bool = False
 
     @property
     def is_shared(self) -> bool:
         by_default = not self.deployed or any(self.deployed)
-        return not self.is_emulated and (self.asked == "shared" if self.asked else by_default)
+        return self.asked == "shared" if self.asked else by_default
 
     @property
     def home(self) -> AirflowHome | None:
         if self.is_shared:
             return replace(self.layout, project=self.project)
-        has_paths = self.asked and self.layout.paths and not self.is_emulated
-        return self.layout if has_paths and self._disks(DEFAULT_GROUP) != {None} else None
-
-    def check_release(self) -> None:
-        """Raises InvalidInput if no worker could read the DAG files with this home."""
-        if self.is_shared and self._disks(DEFAULT_GROUP) == {None}:
-            raise _refusal(
-                f"a shared home needs newer servers and workers: upgrade, or set {_PRIVATE}"
-            )
+        return self.layout if self.asked and self.layout.paths else None
 
     def check(self, groups: Collection[str]) -> None:
         """`groups` run the DAGs' tasks. Raises InvalidInput if their workers don't suit."""
-        if self.is_emulated and self.asked == "shared":
-            raise _refusal("a shared home needs Airflow 2 itself: pin apache-airflow in `requires`")
         if not self.is_shared or not groups:
             return
         disks = [found for group in groups if (found := self._disks(group))]
@@ -72,7 +61,7 @@ class HomeChoice:
             )
 
     def notes(self) -> Iterator[str]:
-        if not (self.is_shared or self.asked or self.is_emulated):
+        if not (self.is_shared or self.asked):
             yield (
                 "each task gets a temporary copy of Airflow's home, so no other task sees the files"
                 f" that it writes. To share them, {SHARING_ADVICE}. Otherwise add `home: private`"

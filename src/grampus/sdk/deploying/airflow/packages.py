@@ -18,7 +18,7 @@ from packaging.requirements import InvalidRequirement, Requirement
 from packaging.specifiers import SpecifierSet
 
 from grampus.domain.airflow.versions import (
-    DEFAULT_REQUIREMENT,
+    DEFAULT_REQUIREMENTS,
     GENERATED,
     LIMITS_OF_2,
     NEWEST_PYTHON,
@@ -58,7 +58,7 @@ class Packages:
     @property
     def has_default(self) -> bool:
         """Whether Grampus has chosen the version of Airflow."""
-        return DEFAULT_REQUIREMENT in self.requires
+        return any(each in self.requires for each in DEFAULT_REQUIREMENTS.values())
 
 
 def packages_of(file: AirflowFile, root: Path, notes: list[Problem]) -> Packages:
@@ -79,7 +79,7 @@ def packages_of(file: AirflowFile, root: Path, notes: list[Problem]) -> Packages
         notes.append(Problem("workers install Apache's releases instead of your vendor's builds"))
     lines = [_VENDOR_BUILD.sub(r"\1", line) for line in lines if _name(line) not in _LEFTOVERS]
     accepts_untested = "untested_version" in file.accepted
-    lines += _missing_airflow(lines, sources.release, accepts_untested)
+    lines += _missing_airflow(lines, sources.release, file.airflow, accepts_untested)
     version = _newest_allowed(_airflow_versions(_wanted(lines)))
     if text := version and why_unsupported(version, file.airflow, accepts_untested):
         raise InvalidInput([Problem(text, at, field="requires")])
@@ -144,7 +144,9 @@ def _of_uv_project(lines: Sequence[str], root: Path, python: str) -> Packages:
     return Packages(canonical_lines([*lines, f"./{GENERATED}"]), _generated([], [], minor, python))
 
 
-def _missing_airflow(lines: Sequence[str], release: str, accepts_untested: bool) -> list[str]:
+def _missing_airflow(
+    lines: Sequence[str], release: str, written_for: int, accepts_untested: bool
+) -> list[str]:
     """Returns the requirement that chooses a version of Airflow, unless the list has one."""
     named = [each for each in _wanted(lines) if each.name in _AIRFLOW]
     if any(each.url for each in named):
@@ -155,12 +157,17 @@ def _missing_airflow(lines: Sequence[str], release: str, accepts_untested: bool)
         return [f"apache-airflow=={pinned}"]
     if _is_chosen(wanted, accepts_untested):
         return []
-    return [f"apache-airflow{limited}" if _is_chosen(limited, False) else DEFAULT_REQUIREMENT]
+    if _is_chosen(limited, False):
+        return [f"apache-airflow{limited}"]
+    default = DEFAULT_REQUIREMENTS[written_for]
+    if written_for == 2 and not (wanted & limited).contains(default.partition("~=")[2]):
+        return ["apache-airflow<3"]
+    return [default]
 
 
 def _is_chosen(versions: SpecifierSet, accepts_untested: bool) -> bool:
-    """Returns False for a range that allows the default version and the next minor one too."""
-    default = DEFAULT_REQUIREMENT.partition("~=")[2]
+    """Returns False for a range that allows the default Airflow 3 and the next minor one too."""
+    default = DEFAULT_REQUIREMENTS[3].partition("~=")[2]
     major, minor, _ = default.split(".")
     is_open = versions.contains(default) and versions.contains(f"{major}.{int(minor) + 1}.0")
     has_end = any(each.operator in ("==", "~=", "<", "<=") for each in versions)

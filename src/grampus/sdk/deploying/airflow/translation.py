@@ -14,9 +14,8 @@ from msgspec.structs import replace
 
 from grampus.domain.airflow.facts import DagFacts, FileFacts, Finding, Settings, TaskFacts, name_of
 from grampus.domain.airflow.minor_differences import judge_dag, judge_late_start, judge_task
-from grampus.domain.airflow.tables import NOTED, judge, starts_late, with_advice
+from grampus.domain.airflow.tables import NOTED, starts_late, with_advice
 from grampus.domain.airflow.tasks import airflow_task, plain_name
-from grampus.domain.airflow.versions import is_emulated
 from grampus.domain.definition.labels import MAX_LABELS, is_label
 from grampus.domain.scalars.duration import UNITS
 from grampus.domain.validation.workflow import finish
@@ -99,8 +98,7 @@ def reading_workflow(folder: Folder) -> Workflow:
 def translate(files: Sequence[FileFacts], folder: Folder) -> list[Verdict]:
     """Returns a verdict for each DAG, and for each file that can't be imported."""
     folder = dataclasses.replace(folder, has_consumers=any(x.assets for f in files for x in f.dags))
-    is_frozen = any(is_emulated(folder.settings.airflow, file.library) for file in files)
-    settings = replace(folder.settings, frees_slots=not is_frozen)
+    settings = replace(folder.settings, frees_slots=True)
     folder = dataclasses.replace(folder, settings=settings)
     owners = defaultdict(list)
     for file in files:
@@ -159,9 +157,8 @@ def _check(dag: DagFacts, folder: Folder) -> Iterator[Finding]:
     yield from dag.findings
     if not dag.tasks and all(each.difference for each in dag.findings):
         yield Finding("it has no tasks: add one, or list its file in .airflowignore", dag.line)
-    # The emulation of Airflow 2 has the differences that it was released with.
-    is_frozen, airflow = not folder.settings.frees_slots, folder.settings.airflow
-    yield from judge(dag.uses, dag.line) if is_frozen else judge_dag(dag, airflow)
+    airflow = folder.settings.airflow
+    yield from judge_dag(dag, airflow)
     if dag.is_rescheduled:
         yield Finding("airflow.yaml replaces its schedule", dag.line, "", "other_schedule")
     if dag.variables:
@@ -170,16 +167,13 @@ def _check(dag: DagFacts, folder: Folder) -> Iterator[Finding]:
             " but if those change its DAGs, tasks or schedule, you have to deploy again"
         )
         yield Finding(text, dag.line, "", "reads_variables")
-    absent = "mapped_branches" if is_frozen else "deferred_keeps_slot"
     ids = {CALLBACKS_TASK: "the task that runs callbacks"}
     groups = {task.id: task.mapped_group or task.id for task in dag.tasks if task.expand}
     for task in dag.tasks:
-        at = task.line, task.id
-        found = judge(task.uses, *at) if is_frozen else judge_task(task, dag, airflow)
-        yield from (each for each in found if each.difference != absent)
+        yield from judge_task(task, dag, airflow)
         after_mapped = any(groups[id] != task.mapped_group for id in task.upstream if id in groups)
         if starts_late(task.rule, len(task.upstream), after_mapped):
-            yield from judge([task.rule], *at) if is_frozen else judge_late_start(task, dag)
+            yield from judge_late_start(task, dag)
         if (other := ids.setdefault(name_of(task.id), task.id)) != task.id:
             text = f"it and {other} would both be named {name_of(task.id)}: rename one"
             yield Finding(text, task.line, task.id)
@@ -233,7 +227,7 @@ def _workflow(path: str, dag: DagFacts, folder: Folder) -> Workflow:
         tags=tuple(filter(is_label, dag.tags))[:MAX_LABELS],
         owners=tuple(filter(is_label, dag.owners))[:MAX_LABELS],
         airflow_rules=folder.settings.airflow,
-        max_failed_runs=dag.max_failed_runs if settings.frees_slots else 0,
+        max_failed_runs=dag.max_failed_runs,
     )
 
 
@@ -282,7 +276,7 @@ def _operator(
         timeout=365 * UNITS["d"] if task.polls else timeout,
         poll=UNITS["m"] if task.polls else None,
         pool=_claim(task),
-        slots=0 if task.waits_for_dag or (task.pokes and settings.frees_slots) else 1,
+        slots=0 if task.waits_for_dag or task.pokes else 1,
         priority=max(-1000, min(task.priority, 1000)),
         max_parallel=task.max_parallel if task.expand and not task.mapped_group else None,
         description=task.description,
