@@ -12,7 +12,6 @@ import os
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, fields
 from datetime import timedelta
-from pathlib import Path
 from typing import Any, Generic, Literal, ParamSpec, Protocol, TypeVar, cast, overload
 
 from grampus.domain.datasets.options import override
@@ -23,12 +22,11 @@ from grampus.sdk.dynamic.current import current_caller, submit
 from grampus.sdk.dynamic.futures import Future
 from grampus.sdk.tracing.known_options import checks_options
 from grampus.sdk.tracing.lists import strictly
-from grampus.sdk.tracing.marked_templates import is_filled_in, marked_defaults
+from grampus.sdk.tracing.marked_templates import marked_defaults
 from grampus.sdk.tracing.refs import Item
 from grampus.sdk.tracing.target import HasTarget, Target
 from grampus.sdk.tracing.task_names import call_of, note_creation
-from grampus.sdk.tracing.trace import Trace, caller_location, current_trace
-from grampus.system.project_root import is_in_format_3
+from grampus.sdk.tracing.trace import Trace, current_trace
 from grampus.tasks.cache.hints import watch_function
 from grampus.tasks.callables import find
 from grampus.tasks.signatures.arguments import as_sent
@@ -253,14 +251,8 @@ class TaskFunction(HasTarget, Generic[P, R]):
         """
         given = {key: value for key, value in locals().items() if key != "self"}
         given = {key: value for key, value in given.items() if value is not None}
-        trace, data_rules = current_trace(), 0
-        if trace is not None:
-            data_rules = trace.data_rules
-        elif "reads" in given or "writes" in given:
-            file = caller_location()[0]
-            data_rules = 3 if file and is_in_format_3(Path(file)) else 0
-        found = TaskFunction(self.__wrapped__, override(self._options, given, data_rules))
-        if trace is not None:
+        found = TaskFunction(self.__wrapped__, override(self._options, given))
+        if (trace := current_trace()) is not None:
             trace.on_called(self)
             if "when" in given or "cleanup" in given:
                 trace.expect_call(found)
@@ -364,10 +356,10 @@ def task(
         def count(text: str) -> int:
             return len(text.split())
 
-    Define the function at the top level of its module. In a project with `format: 2`, you can also
-    define it directly inside a graph's workflow function. It can be `async`. It runs in its own
-    process on a worker, and its arguments are converted to their annotated types. Give durations in
-    seconds, or as strings such as "90s" or "1h30m".
+    Define the function at the top level of its module, or directly inside a graph's workflow
+    function. It can be `async`. It runs in its own process on a worker, and its arguments are
+    converted to their annotated types. Give durations in seconds, or as strings such as "90s" or
+    "1h30m".
 
     `name`: defaults to the function's name. Further calls in a workflow get `name_2`, and so on.
     `retry`: the number of retries, or a `Retry`. Default: 0.
@@ -430,13 +422,13 @@ def task(
         {"shop": "data"}. The task gets a private copy of what the writers before it left, or of
         the newest version with "shop@latest". To share one copy that no reader can change, write
         {"shop": {"folder": "data", "read_only": True}}. To fetch only some folders, name them, as
-        in "sales/day={{ tick.date }}" or "sales@latest/day=2027-01-*". In format 3, each date
+        in "sales/day={{ tick.date }}" or "sales@latest/day=2027-01-*". Each date
         must name its own partitions, or use `@latest`. If `item`, an output or a param gives the
         days, write {"folder": "data", "dated": True}. Default: none.
     `writes`: datasets to change, with their folders. Writers take turns. A success adds a version,
         and a failed attempt changes nothing in the folder. Writers of different partitions, such as
         "sales/day={{ item }}", run in parallel. To start from an empty folder, write
-        {"folder": "data", "replace": True}. In format 3, the task can also name other partitions
+        {"folder": "data", "replace": True}. The task can also name other partitions
         of the dataset in `reads`, with another folder. Default: none.
     `description`: defaults to the first line of the docstring.
     """
@@ -477,8 +469,7 @@ def _add(
     node = trace.claim_name(str(name or base or function.__name__), explicit=name is not None)
     arguments = bind_arguments(trace, node, function, args, kwargs)
     for key, default in marked_defaults(function).items():
-        if key not in arguments and is_filled_in(default):
-            arguments[key] = default
+        arguments.setdefault(key, default)
     if trace.shared_state is not None:
         trace.shared_state.on_call(function, given)
         trace.shared_state.on_constants(function, arguments)
@@ -491,15 +482,12 @@ def _add(
 
 
 def _path_in_module(trace: Trace, node: str, function: Callable[..., Any]) -> str:
-    from grampus.sdk.inner_tasks import NOT_AT_TOP, path_of_inner
+    from grampus.sdk.inner_tasks import path_of_inner
 
-    text = NOT_AT_TOP
-    if trace.strictness == "exact":  # Outside format 2, an older worker may get the task.
-        try:
-            return path_of_inner(function)
-        except ValueError as error:
-            text = str(error)
-    trace.add_problem(f"tasks.{node}", text, function.__qualname__)
+    try:
+        return path_of_inner(function)
+    except ValueError as error:
+        trace.add_problem(f"tasks.{node}", str(error), function.__qualname__)
     # The enclosing function exists, so this causes no second error.
     outer = function.__qualname__.partition(".")[0]
     return outer if outer.isidentifier() else "unknown"

@@ -51,7 +51,7 @@ from grampus.sdk.tracing.strictness import is_strict
 from grampus.sdk.tracing.target import HasTarget, Target
 from grampus.sdk.tracing.trace import Place, Trace, current_trace, display_path
 from grampus.sdk.tracing.trace import Traced as Traced  # Programs import it from this module.
-from grampus.system.project_root import find_root, is_in_format_3
+from grampus.system.project_root import find_root
 from grampus.tasks.cache.hints import watch_function
 from grampus.tasks.signatures.annotations import annotations_of, resolved
 from grampus.tasks.signatures.arguments import as_json
@@ -275,7 +275,7 @@ class WorkflowFunction(HasTarget):
         problems = trace.reader.problems
         returns: str | None = None
         with trace, self._loop.restored(), trace.observer:
-            if not trace.observer.observe(self.__wrapped__) and trace.strictness != "warn":
+            if not trace.observer.observe(self.__wrapped__):
                 text = "this function can't be checked: its source is missing or has changed"
                 trace.reader.add_problem("", f"{text}. Save it in a file, and import it again")
             try:
@@ -337,8 +337,6 @@ class WorkflowFunction(HasTarget):
         trace = Trace(self.source.parent, hooks, GraphEffects(self.__wrapped__))
         place = (display_path(str(self.source)), self.__wrapped__.__code__.co_firstlineno)
         trace.reader.places[""] = place
-        if self._options.get("data_rules") == 3 or is_in_format_3(self.source):
-            trace.data_rules = 3
         params = _params(trace.reader, self.__wrapped__)
         problems = trace.reader.problems
         function, is_dynamic = self.__wrapped__, self._options.get("dynamic")
@@ -364,8 +362,7 @@ class WorkflowFunction(HasTarget):
         )
         self._check_loop(trace)
         head = {key: self._options.get(key) for key in HEAD}
-        if head["data_rules"] is None and trace.data_rules:
-            head["data_rules"] = trace.data_rules
+        head["data_rules"] = head["data_rules"] or 3
         head["description"] = head["description"] or first_line(self.__wrapped__)
         timing = _read_timing(trace.reader, self._options.get("schedule"))
         deadline = self._options.get("deadline")
@@ -424,7 +421,7 @@ class WorkflowFunction(HasTarget):
         )
         (problems if is_strict() else notes).extend(frozen)
         if not is_dynamic:
-            suggest_dynamic(self, trace.graph_limits, problems or notes)
+            suggest_dynamic(self, trace.graph_limits, problems)
         notes += checkout_path_notes(workflow, self.source.parent, trace.reader.places)
         include = tuple(self._options.get("include") or ())
         return Traced(
@@ -540,8 +537,7 @@ def workflow(
         that doesn't depend on the failed one.
     `atomic`: publishes what a run writes to datasets only when it succeeds, all together. Default:
         False, so each task's writes appear with its own success.
-    `data_rules`: 3 gives the workflow the data rules of `format: 3`, even outside such a project.
-        Default: the project's rules, or the earlier rules for a file outside a project.
+    `data_rules`: has no effect, because every workflow has the same rules of data.
     `max_active_runs`: how many runs can be active at once. Default: no limit.
     `overlap`: what happens to a run over that limit. "queue" (default) makes it wait, "skip"
         refuses it, "cancel_old" cancels the oldest active run, and "allow" starts it anyway.
@@ -600,7 +596,11 @@ def _params(reader: FieldReader, function: Callable[..., Any]) -> list[Param]:
         if name in hints:
             schema = schema_of(resolved(hints[name], function.__globals__))
             if has_constraints(hints[name], function.__globals__):
-                _report_constraints(reader, name, Path(function.__code__.co_filename).parent)
+                reader.add_problem(
+                    field,
+                    f"only the type of `{name}` is checked, not its constraints. To enforce them,"
+                    " make it a field of a pydantic model, and take that model as the param",
+                )
         else:
             schema = Schema("str") if required else _inferred(parameter.default)
         if fault := json_fault(default):
@@ -610,22 +610,6 @@ def _params(reader: FieldReader, function: Callable[..., Any]) -> list[Param]:
             default, required = None, True
         params.append(param_of(name, schema, default, required))
     return params
-
-
-def _report_constraints(reader: FieldReader, name: str, folder: Path) -> None:
-    """Reports a param whose constraints have no effect. `folder` has the workflow's file."""
-    from grampus.sdk.notices import WarningNote, has_new_checks
-
-    field = f"params.{name}"
-    text = (
-        f"only the type of `{name}` is checked, not its constraints. To enforce them, make it a"
-        " field of a pydantic model, and take that model as the param"
-    )
-    if has_new_checks(folder):
-        reader.add_problem(field, text)
-    else:
-        file, line = reader.places.get("", (None, None))
-        reader.notes.append(WarningNote(text, file, line, field=field))
 
 
 def _inferred(default: object) -> Schema:

@@ -84,10 +84,10 @@ def apply(
     if prune or take_over or yes:
         raise UsageError("--prune, --take-over and --yes need a project: add --source NAME")
     if dry_run:
-        with tracing_with("strict" if strict else "warn"):
+        with tracing_with(strict=strict):
             history.diff_files(connect, files, output)
         return
-    with tracing_with("strict" if strict else "warn"):
+    with tracing_with(strict=strict):
         loaded = load_all(files)
     with connect() as client:
         answers = publish(client, loaded)
@@ -116,7 +116,7 @@ def validate(
     from grampus.sdk.tracing.strictness import tracing_with
 
     changes: dict[str, list[str]] = {}
-    with tracing_with("strict" if strict else "warn"):
+    with tracing_with(strict=strict):
         loaded = load_all(files, projects=True, format=format, changes=changes)
     _check_dated_reads(loaded, previewed=changes)
     _note_outside_modules(loaded)

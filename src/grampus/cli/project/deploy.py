@@ -31,7 +31,7 @@ DryRun = Annotated[
 Strict = Annotated[
     bool,
     typer.Option(
-        "--strict", help="Fail where a workflow may behave differently from plain Python."
+        "--strict", help="Fail if code outside tasks reads data or the clock, instead of warning."
     ),
 ]
 Prune = Annotated[
@@ -108,7 +108,7 @@ def deploy(
     here = Path(os.getcwd())
     root = folder or max(filter(None, (find_root(here), find_airflow_root(here))), default=".")
     # The user's modules may print while they are imported. That is not output of the command.
-    with connect() as client, stdout_to_stderr(), tracing_with("strict" if strict else "warn"):
+    with connect() as client, stdout_to_stderr(), tracing_with(strict=strict):
         if rollback:
             name = source or open_project(Path(root)).file.name
             result = client.roll_back_deployment(name, dry_run=dry_run, take_over=take_over)

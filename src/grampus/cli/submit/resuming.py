@@ -72,7 +72,7 @@ class EarlierJob(NamedTuple):
         resources = {name: getattr(new.resources, name) for name in given.get("resources", ())}
         fields |= {"action": new.action, "resources": replace(self.task.resources, **resources)}
         inherited = {"reads": self.task.reads, "writes": self.task.writes}
-        tasks = (replace(self.task, **override(inherited, fields, loaded.workflow.data_rules)),)
+        tasks = (replace(self.task, **override(inherited, fields)),)
         return replace(loaded, workflow=replace(loaded.workflow, tasks=tasks))
 
     def resume(self, client: Client, loaded: Loaded, priority: int | None) -> Started:

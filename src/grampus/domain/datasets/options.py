@@ -169,14 +169,12 @@ def _normal_folder(folder: str) -> str:
     return folder and posixpath.normpath(folder)
 
 
-def override(
-    inherited: Mapping[str, Any], own: Mapping[str, Any], data_rules: int
-) -> dict[str, Any]:
+def override(inherited: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any]:
     """Merges two sets of task options. A dataset in its own `writes` leaves the inherited `reads`,
-    and vice versa. In format 3 a task can have both, so that only goes for the same folder."""
+    and vice versa. A task can have both, so that only goes for the same folder."""
 
     def identify(key: object, entry: object) -> tuple[str, str]:
-        return dataset_in(str(key)), _folder_in(entry) if data_rules else ""
+        return dataset_in(str(key)), _folder_in(entry)
 
     merged = {**inherited, **own}
     for option, other in (DATASET_OPTIONS, DATASET_OPTIONS[::-1]):

@@ -220,22 +220,14 @@ def template(text: str) -> Any:
     braces. A param's default can also be a plain string, but type checkers reject that unless the
     param is a `str`.
 
-    Before `format: 3`, an argument is only filled in if it uses `tick.covered`. A dynamic workflow
-    can't pass templates: use a param, or for `tick.covered`, the task's `env`.
+    A dynamic workflow can't pass templates: use a param, or for `tick.covered`, the task's `env`.
     """
-    if "covered" in text:  # Saves most tasks a slow import.
-        from grampus.domain.required_version import text_uses_covered
+    if "covered" in text and current_trace() is None:
+        from grampus.domain.required_version import text_uses_covered  # It is slow to import.
 
         if text_uses_covered(text):
-            _expect_covered(text)
+            raise UsageError(
+                "`tick.covered` has no value here: call template() in the body of a workflow that"
+                ' isn\'t dynamic, or declare the task with env={"SINCE": "{{ tick.covered }}"}'
+            )
     return mark(text) if type(text) is str and ("{{" in text or "{%" in text) else text
-
-
-def _expect_covered(text: str) -> None:
-    if (trace := current_trace()) is None:
-        raise UsageError(
-            "`tick.covered` has no value here: call template() in the body of a workflow that isn't"
-            ' dynamic, or declare the task with env={"SINCE": "{{ tick.covered }}"}'
-        )
-    if not trace.data_rules:
-        trace.templates.add(text)

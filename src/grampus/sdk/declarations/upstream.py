@@ -63,7 +63,7 @@ def default(output: Any, value: Any) -> Any:
     if not isinstance(output, Output) or owner_of(output) is not trace:
         allowed = "what a task of this workflow returned, and a value"
         trace.add_problem(None, "default() is for outputs of tasks", output, allowed)
-    elif trace.strictness == "exact" and changes_as_json(value):
+    elif changes_as_json(value):
         return _computed_default(trace, output, value)
     elif text is None:
         trace.add_problem(None, "default() needs a JSON-serializable value", value)

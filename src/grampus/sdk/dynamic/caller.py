@@ -37,7 +37,7 @@ from grampus.sdk.dynamic.previews import calling_line, preview_of
 from grampus.sdk.dynamic.replay import Halt
 from grampus.sdk.dynamic.targets import key_of
 from grampus.sdk.tracing.lists import known_length, strictly
-from grampus.sdk.tracing.marked_templates import describe_unfilled, has_marked
+from grampus.sdk.tracing.marked_templates import has_marked
 from grampus.sdk.tracing.target import Target
 from grampus.tasks.dynamic.arguments import Arguments, Batch, encode_arguments
 from grampus.tasks.results.own_copy import own_copy
@@ -226,8 +226,13 @@ class Caller:
             from grampus.sdk.dynamic.templates import templates_in
 
             if text := next(templates_in(target, given), None):
+                # A stored workflow without the rules of data has always got the braces.
                 report = self.refuse if self._data_rules else self._checks.warn
-                report(describe_unfilled(text, is_dynamic=True))
+                report(
+                    f"template({text[:100]!r}) keeps its braces as an argument in a dynamic"
+                    " workflow. To fill it in, make it the default of one of the workflow's params,"
+                    " and pass that param"
+                )
         self._checks.on_call(target.function, target.options, line)
         return self._checks.later_uses(target.function, given, line, next_given)
 

@@ -68,8 +68,7 @@ def declare_dynamic(trace: Trace, flow: Any, listed: Sequence[object], group: st
     added = {}
     if any(each._target.workflow for each in reachable.values()):
         added[key_of(ARGUMENT)] = _claim(trace, "argument", function, explicit=False)
-    rules = {"data_rules": trace.data_rules} if trace.data_rules else {}
-    action = Python(call_of(function), {"tasks": names | added, SUSPENDS: True, **rules})
+    action = Python(call_of(function), {"tasks": names | added, SUSPENDS: True, "data_rules": 3})
     trace.add_task(driver, action, {**_DRIVER, "group": group}, function)
     for key, name in names.items():
         _add_called(trace, name, reachable[key])

@@ -20,7 +20,7 @@ from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.templates.template import escape
 from grampus.domain.templates.value_text import without_numpy
 from grampus.sdk.tracing.arrays import can_be_rebuilt, is_array, items_of
-from grampus.sdk.tracing.marked_templates import is_filled_in, keep_mark
+from grampus.sdk.tracing.marked_templates import is_marked, keep_mark
 from grampus.sdk.tracing.refs import Reference, tree_of
 from grampus.tasks.expressions import Tree
 from grampus.tasks.signatures.annotations import UNIONS, parts
@@ -53,7 +53,7 @@ def to_tree(value: Any) -> Tree:
     value = without_numpy(value)
     kind = type(value)
     if kind in _SCALARS and not json_fault(value):
-        return ["value", escape(value) if kind is str and not is_filled_in(value) else value]
+        return ["value", escape(value) if kind is str and not is_marked(value) else value]
     if kind is pathlib.WindowsPath:
         return operation("Path", value.as_posix())
     if kind in _FROM_TEXT:

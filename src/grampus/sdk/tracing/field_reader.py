@@ -342,7 +342,7 @@ def one_of(values: tuple[str, ...], advice: str = "") -> Convert:
 
 def data_rules(value: Any) -> int:
     if type(value) is not int or value != 3:
-        raise ValueError("3, for the data rules of `format: 3`; otherwise, remove the field")
+        raise ValueError("3, or remove the field: every workflow has the same rules of data")
     return value
 
 

@@ -12,14 +12,10 @@ from grampus.domain.flow.elements import MAX_ELEMENTS
 from grampus.domain.templates.value_text import in_order
 from grampus.domain.templates.zip_lists import zip_lists
 from grampus.sdk.tracing.refs import (
-    Derived,
     Elements,
     Reference,
     Unknown,
     apply,
-    operand_of,
-    owner_of,
-    trace_of,
 )
 
 
@@ -69,8 +65,4 @@ def _zipped(lists: list[Any]) -> Any:
         return zip_lists(lists)
     if unknown := [each for each in references if isinstance(each, Unknown)]:
         return unknown[0]
-    operands = [operand_of(each) for each in lists]
-    is_exact = trace_of(references[0]).strictness == "exact"  # A template would yield lists.
-    if None in operands or is_exact:
-        return apply(references[0], "zip", *lists)
-    return Derived(owner_of(references[0]), f"zip({', '.join(map(str, operands))})")
+    return apply(references[0], "zip", *lists)

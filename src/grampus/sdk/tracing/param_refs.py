@@ -33,7 +33,7 @@ def param_refs(
             hint = hint | None
         ref = refs[name] = ParamRef(trace, f"params.{name}")
         ref._hint = hint
-        if trace.data_rules and hint in (str, date):
+        if hint in (str, date):
             trace.name_params[tree_of(ref)[1]] = hint
         if name not in annotations_of(function):
             trace.untyped_params.add(ref._root)

@@ -5,17 +5,14 @@ from __future__ import annotations
 import itertools
 import os
 from collections.abc import Callable, Mapping
-from types import GenericAlias
 from typing import TYPE_CHECKING, Any
 
-from grampus.domain.definition.python_calls import STARRED
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.templates.template import escape, texts_in
 from grampus.domain.templates.value_text import UnwritableError, without_numpy
 from grampus.sdk.tracing.arrays import array_warning, can_be_rebuilt, is_array
 from grampus.sdk.tracing.conditions import Group
 from grampus.sdk.tracing.constants import operation, placeholders_in, to_tree, values_in
-from grampus.sdk.tracing.lost_types import changed_types, lost_types
 from grampus.sdk.tracing.param_types import has_model
 from grampus.sdk.tracing.refs import (
     UNKNOWN,
@@ -41,6 +38,7 @@ if TYPE_CHECKING:
 _MAX_PARTS = 100_000
 #: With these annotations, a task asks for an array or a NumPy scalar as Python's own type.
 _ASK_FOR_JSON = (list, tuple, set, frozenset, float, int, str)
+_JSON_TYPES = (type(None), bool, int, float, str, list, dict)
 
 
 def record(trace: Recording, name: str, *operands: object) -> Reference:
@@ -93,8 +91,9 @@ def hint_of(function: Callable[..., Any], name: str) -> Any:
 def needs_expression(
     trace: Recording, function: Callable[..., Any], name: str, value: Any, *, is_list: bool = False
 ) -> bool:
-    """Returns True if an argument can't travel as JSON with templates. Outside format 2, whatever
-    earlier releases sent as JSON still does. `is_list`: `value` is the list of a `map`."""
+    """Returns True if an argument can't travel as JSON with templates.
+
+    `is_list`: `value` is the list of a `map`."""
     if type(value) in (str, bool, type(None)):
         return False
     is_needed = _needs_it_for_types(trace, function, name, value, is_list)
@@ -104,10 +103,9 @@ def needs_expression(
     hint = hint_of(function, name)
     if parts(hint)[0] in _ASK_FOR_JSON and all(map(is_array, items)):
         return is_needed
-    if trace.strictness == "exact" or "numpy" in repr(hint):
-        is_needed = is_needed or any(map(can_be_rebuilt, arrays))
+    is_needed = is_needed or any(map(can_be_rebuilt, arrays))
     for array in arrays:
-        if not (is_needed and can_be_rebuilt(array)):
+        if not can_be_rebuilt(array):
             _warn(trace, array_warning(f"`{name}` of {function.__name__}()", array))
     return is_needed
 
@@ -121,31 +119,35 @@ def _needs_it_for_types(
     hint = hint_of(function, name)
     if hint is str:
         return False
-    is_exact = trace.strictness == "exact" or name == STARRED
     for each in placeholders_in(value):
-        if each._root in trace.updated_roots and (is_exact or isinstance(each, ParamRef)):
+        if each._root in trace.updated_roots:
             return True
-        if is_exact and not is_list and (each._path or isinstance(each, Derived)):
+        if not is_list and (each._path or isinstance(each, Derived)):
             return True
         if isinstance(each, ParamRef) and parts(hint)[0] not in DICTS:
             if each._root in trace.typed_params or (has_model(each._hint) and has_model(hint)):
                 return True
-    changed = next(changed_types(value), None)
-    if changed is None:
+    if not _has_changed_types(value):
         return False
-    if is_exact:
-        items = value if is_list and isinstance(value, list) else [value]
-        return not all(_is_restored(function, name, hint, each) for each in items)
-    if lost := next(lost_types(value, GenericAlias(list, hint) if is_list else hint), None):
-        text = (
-            f"{function.__name__}() gets the {lost} in `{name}` as plain JSON. To keep the type,"
-            f" name it in the annotation of `{name}`, or set `format: 2` in grampus.yaml"
-        )
-        trace.run_warnings.append(f"{value._root}: {text}" if isinstance(value, ParamRef) else text)
-        # `--strict` goes on accepting whatever its first release did.
-        is_doubt = hint in (Any, object) and not (is_list and changed == "tuple")
-        (trace.doubt if is_doubt else trace.warn)(text)
-    return False
+    items = value if is_list and isinstance(value, list) else [value]
+    return not all(_is_restored(function, name, hint, each) for each in items)
+
+
+def _has_changed_types(value: object) -> bool:
+    """Returns True if `value` contains a type that JSON doesn't preserve."""
+    return any(
+        _is_converted(each._hint)
+        if isinstance(each, Reference)
+        else type(without_numpy(each)) not in _JSON_TYPES
+        for each in values_in(value)
+    )
+
+
+def _is_converted(hint: Any) -> bool:
+    kind, inner = parts(hint)
+    if kind is float or converter(hint) is None:
+        return False
+    return converter(kind) is not None or any(map(_is_converted, inner))
 
 
 def _warn(trace: Recording, text: str) -> None:
@@ -158,7 +160,7 @@ def changes_as_json(value: object) -> bool:
     """Returns True if JSON doesn't preserve `value`."""
     if any(is_array(each) and can_be_rebuilt(each) for each in values_in(value)):
         return True
-    return any(changed_types(value)) or not all(map(_is_sendable, values_in(value)))
+    return _has_changed_types(value) or not all(map(_is_sendable, values_in(value)))
 
 
 def _is_sendable(value: object) -> bool:

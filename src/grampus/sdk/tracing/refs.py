@@ -314,7 +314,7 @@ class TypeTest(Computed):
         self._answer = answer
 
     def __bool__(self) -> bool:
-        trace_of(self).doubt(
+        trace_of(self).refuse(
             f"this tests the placeholder for `{self._root}`, so it is {self._answer} in every run."
             " To test the result, write load.options(when=result is not None)(...). To chain tasks,"
             " pass after=previous without a test: it accepts None"

@@ -28,7 +28,7 @@ from grampus.errors import Problem
 from grampus.sdk.tracing.conditions import Group, read_after
 from grampus.sdk.tracing.field_reader import OPTIONS, FieldReader, read_retry, task_fields
 from grampus.sdk.tracing.lists import as_list
-from grampus.sdk.tracing.marked_templates import FILLS, describe_unfilled, is_filled_in, is_marked
+from grampus.sdk.tracing.marked_templates import is_marked
 from grampus.sdk.tracing.recording import Place as Place
 from grampus.sdk.tracing.refs import (
     UNKNOWN,
@@ -45,7 +45,6 @@ from grampus.sdk.tracing.refs import (
     tasks_of,
     tree_of,
 )
-from grampus.sdk.tracing.strictness import strictness_for
 from grampus.system.text_files import display_path as display_path  # Others import it from here.
 from grampus.tasks.signatures.arguments import as_json
 
@@ -117,17 +116,12 @@ class Trace:
 
         self.observer = Observer(hooks, folder)
         self.effects = effects
-        self.strictness = strictness_for(folder)
-        #: As in `Workflow`, from the workflow's option or its project.
-        self.data_rules = 0
         self.added = AddedTasks(self)
         #: What `repr` has returned for placeholders. No task may get such a text.
         self.reprs: set[str] = set()
-        #: Before format 3: the `template()` texts with `tick.covered`, which alone are filled in.
-        self.templates: set[str] = set()
-        #: Params that earlier releases refused, and that therefore always keep their types.
+        #: Params whose defaults have no JSON form. They always travel in expressions.
         self.typed_params: set[str] = set()
-        #: In format 3: the `kinds` of `dataset_keys.param_template`.
+        #: The `kinds` of `dataset_keys.param_template`.
         self.name_params: dict[str, type] = {}
         #: Params without an annotation, to which a calling workflow can pass anything.
         self.untyped_params: set[str] = set()
@@ -174,23 +168,13 @@ class Trace:
         #: the line that created them.
         self._uncalled: dict[int, tuple[object, Place]] = {}
         self._token: Any = None
-        self._fills_token: Any = None
 
     def __enter__(self) -> Trace:
-        self._token, self._fills_token = _current.set(self), FILLS.set(self._fills)
+        self._token = _current.set(self)
         return self
 
     def __exit__(self, *_: object) -> None:
         _current.reset(self._token)
-        FILLS.reset(self._fills_token)
-
-    def _fills(self, text: str) -> bool:
-        """Returns True if runs fill in a `template()` that is passed on. Otherwise they warn."""
-        if not self.data_rules:
-            self.warn(warning := describe_unfilled(text, is_dynamic=False))
-            if warning not in self.run_warnings:
-                self.run_warnings.append(warning)
-        return bool(self.data_rules)
 
     def add_problem(
         self, field: str | None, message: str, found: object = None, allowed: str | None = None
@@ -218,13 +202,10 @@ class Trace:
         if (note := self.problem_here(message)) not in self.reader.notes:
             self.reader.notes.append(note)
 
-    def doubt(self, message: str) -> None:
-        """Reports code that earlier releases accepted, but that may differ from plain Python."""
+    def refuse(self, message: str) -> None:
+        """Adds a problem for code that would behave differently in a graph than in plain Python."""
         self.graph_limits.add(message)
-        if self.strictness == "warn":
-            self.warn(message)
-        else:
-            self.add_problem(None, message)
+        self.add_problem(None, message)
 
     def record(self, operation: str, *operands: object) -> Reference:
         """Returns the placeholder for the result of an operation of `tasks.expressions`."""
@@ -235,8 +216,7 @@ class Trace:
         if operation not in ("is_", "isinstance", "not_"):
             for keyword in sorted(self.observer.open_blocks() - {"finally"}):
                 text = f"`{keyword}` has no effect on this expression, which is computed in the run"
-                problem = self.add_problem(None, f"{text}. Move both into a task")
-                self.graph_limits.add(problem.message)
+                self.refuse(f"{text}. Move both into a task")
         return record(self, operation, *operands)
 
     def tree_for(self, name: str, *operands: object) -> list[Any]:
@@ -249,21 +229,18 @@ class Trace:
         """Returns True if a comparison of these values can be a template."""
         from grampus.sdk.tracing.comparisons import compares_as_json
 
-        return self.strictness != "exact" or compares_as_json(left, right)
+        return compares_as_json(left, right)
 
     def needs_python(self, operator: str, *operands: object) -> bool:
         """Returns True if a task has to evaluate a condition, although it has a template."""
         from grampus.sdk.tracing.comparisons import needs_python
 
-        return self.strictness == "exact" and needs_python(operator, *operands)
+        return needs_python(operator, *operands)
 
     def _check_call(self, task: Task) -> None:
         for keyword in sorted(self.observer.open_blocks()):
-            if keyword == "finally" and not (task.cleanup or task.ended):
-                self.add_problem(None, _BLOCKS[keyword])
-                self.graph_limits.add(_BLOCKS[keyword])
-            elif keyword != "finally":
-                self.doubt(_BLOCKS[keyword])
+            if keyword != "finally" or not (task.cleanup or task.ended):
+                self.refuse(_BLOCKS[keyword])
         for part in templated_fields(task) if self.reprs else ():
             if any(shown in text for text in texts_in(part.value) for shown in self.reprs):
                 text = "contains the repr() of a placeholder. Format the value in a task"
@@ -512,16 +489,12 @@ class Trace:
             case str():
                 if fault := json_fault(value):
                     self.add_problem(field, fault)
-                templates = templates or value in self.templates or is_filled_in(value)
-                if not (templates or is_marked(value)) and (found := _RUN_TEMPLATE.search(value)):
-                    advice = 'Pass a param instead, such as day: date = "{{ tick.date }}"'
-                    if self.data_rules or found[1].startswith("tick.covered"):
-                        advice = "To fill it in, wrap the whole text in grampus.template()"
-                    text = (
+                templates = templates or is_marked(value)
+                if not templates and (found := _RUN_TEMPLATE.search(value)):
+                    self.warn(
                         f"{found[0]} is passed literally, because arguments of Python tasks are not"
-                        f" templates. {advice}"
+                        " templates. To fill it in, wrap the whole text in grampus.template()"
                     )
-                    self.warn(text)
                 return value if templates else escape(str.__str__(value))
             case list() | tuple():
                 return [
@@ -545,7 +518,7 @@ class Trace:
     def _key(self, key: object, field: str) -> str:
         if not isinstance(key, str):
             self.add_problem(field, f"the key {key!r} is not text: JSON has no other keys")
-        elif is_filled_in(key):
+        elif is_marked(key):
             self.add_problem(field, "a template() can't be a key: pass it as a value")
         return str(key)
 

@@ -207,9 +207,7 @@ def _workflow(workflow: Workflow) -> dict[str, Any]:
     if workflow.params:
         top["params"] = {param.name: param_fields(param) for param in workflow.params}
     blank = Workflow("", ())
-    for name in (
-        "on_failure", "atomic", "data_rules", "max_active_runs", "max_active_tasks", "overlap",
-    ):  # fmt: skip
+    for name in ("on_failure", "atomic", "max_active_runs", "max_active_tasks", "overlap"):
         if getattr(workflow, name) != getattr(blank, name):
             top[name] = getattr(workflow, name)
     if workflow.timeout is not None:

@@ -68,7 +68,6 @@ from grampus.sdk.tracing.service_fields import (
     read_model,
 )
 from grampus.system.garbage import without_collection
-from grampus.system.project_root import is_in_format_3
 
 #: A file with more values than these is large: the first step that finds problems is the last one.
 _MANY_VALUES = 10_000
@@ -246,8 +245,7 @@ def _read_workflow(
     if "reuse" in raw and "reuse" in defaults:
         reader.add_problem("reuse", "is also in `defaults`: remove one of the two")
     defaults.setdefault("reuse", raw.get("reuse", project_reuse(folder)))
-    if is_in_format_3(folder):
-        raw["data_rules"] = 3
+    raw["data_rules"] = 3
     if lock := default_requires(folder):
         raw.setdefault("requires", lock)
     if "requires" in raw:
@@ -262,7 +260,7 @@ def _read_workflow(
     workflow = Workflow(
         name=raw.get("workflow", "unnamed"),
         tasks=tuple(
-            _task(reader, name, value, defaults, folder, raw.get("data_rules", 0))
+            _task(reader, name, value, defaults, folder)
             for name, value in listed.items()
             if not reader.is_full
         ),
@@ -378,7 +376,6 @@ def _task(
     value: object,
     defaults: Mapping[str, Any],
     folder: Path,
-    data_rules: int,
 ) -> Task:
     field = f"tasks.{name}"
     raw = reader.read_mapping(value, field, ", ".join(_TASK))
@@ -407,9 +404,7 @@ def _task(
             options.pop(option, None)
     if not isinstance(action, KINDS_WITH_DATASETS):
         options = {key: item for key, item in options.items() if key not in DATASET_OPTIONS}
-    options = override(
-        options, {key: item for key, item in done.items() if key in OPTIONS}, data_rules
-    )
+    options = override(options, {key: item for key, item in done.items() if key in OPTIONS})
     if "env" in defaults:
         options["env"] = {**defaults["env"], **done.get("env", {})}
     if isinstance(action, Python):

@@ -160,13 +160,11 @@ def unpack_each(values: Any, shape: Any) -> Iterator[Any]:
 def ask(site: int, test: object) -> object:
     """Begins `a if test else b`, `test and b` or `test or b`."""
     key = id(sys._getframe(1)), site
-    keeps_answer = isinstance(test, TypeTest) and trace_of(test).strictness != "exact"
-    if isinstance(test, Reference) and not keeps_answer:
+    if isinstance(test, Reference):
         _choices[key] = None, len(trace_of(test).tasks)
-        return test
-    answer = bool(test)
-    _choices[key] = answer, 0
-    return answer if keeps_answer else test
+    else:
+        _choices[key] = bool(test), 0
+    return test
 
 
 def takes(site: int, branch: bool) -> bool:
@@ -207,7 +205,7 @@ def end_chain(site: int, result: object) -> object:
 
 def inspected(value: object, what: str) -> object:
     if isinstance(value, Reference) and not isinstance(value, Unknown):
-        trace_of(value).doubt(f"{what} sees a placeholder, not its value. Move this into a task")
+        trace_of(value).refuse(f"{what} sees a placeholder, not its value. Move this into a task")
     return value
 
 

@@ -117,7 +117,7 @@ def _call_unobserved(trace: Trace, name: str, call: functools.partial[Any]) -> A
     finally:
         trace.library_call = outer
         if len(trace.reader.problems) == known:
-            trace.doubt(text)
+            trace.refuse(text)
 
 
 def _has_placeholder(values: typing.Iterable[object]) -> bool:

@@ -18,7 +18,7 @@ def is_same(value: Reference, other: object) -> Any:
     if value is other or type(other) is object:  # No run can produce a sentinel.
         return value is other
     if other is not None and not isinstance(other, bool | enum.Enum):
-        trace_of(value).doubt("`is` sees a placeholder here, not its value. Compare with `==`")
+        trace_of(value).refuse("`is` sees a placeholder here, not its value. Compare with `==`")
         return False
     classes = _classes(value._hint)
     if classes and type(other) not in classes:
@@ -42,8 +42,8 @@ def is_instance(value: Reference, wanted: Any) -> Any:
 
 
 def _test(value: Reference, test: Reference, answer: bool) -> Reference:
-    """Earlier releases answered for the placeholder itself. For a task's result that is often what
-    the author means, as in `if previous is not None`, so the answer is kept."""
+    """A test of a task's result, as in `if previous is not None`, has its own advice. `answer` lets
+    the trace go on after that error."""
     if isinstance(value, ParamRef | Computed) or not isinstance(test, Computed):
         return test
     return TypeTest(test, answer)

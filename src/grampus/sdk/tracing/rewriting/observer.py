@@ -1,7 +1,9 @@
 """Swaps rewritten code into the user's functions as tracing reaches them, and restores them."""
 
 from __future__ import annotations
+import __future__
 
+import ast
 import functools
 import linecache
 import os
@@ -96,7 +98,7 @@ class Observer:
         code = function.__code__
         if function in self._originals or self._is_rewritten(code):
             return True
-        codes = self._rewritten(code.co_filename).codes
+        codes = self._rewritten(code).codes
         if code not in codes:
             return code in codes.values()  # Rewritten code has created this function.
         self._originals[function] = code
@@ -106,14 +108,24 @@ class Observer:
     def _is_rewritten(self, code: CodeType) -> bool:
         return self._hooks in code.co_consts
 
-    def _rewritten(self, file: str) -> Rewritten:
+    def _rewritten(self, code: CodeType) -> Rewritten:
+        file = code.co_filename
         if file not in self._files:
-            if not self._is_the_users(file):
-                self._files[file] = Rewritten({}, [])
-            else:
-                linecache.checkcache(file)
-                self._files[file] = rewrite("".join(linecache.getlines(file)), file, self._hooks)
+            self._files[file] = (
+                self._rewrite(code) if self._is_the_users(file) else Rewritten({}, [])
+            )
         return self._files[file]
+
+    def _rewrite(self, code: CodeType) -> Rewritten:
+        file = code.co_filename
+        linecache.checkcache(file)
+        source = "".join(linecache.getlines(file))
+        if code in (as_module := rewrite(source, file, self._hooks)).codes:
+            return as_module
+        # A cell may await at its top level, and inherits `from __future__` from earlier cells.
+        inherited = code.co_flags & __future__.annotations.compiler_flag
+        as_cell = rewrite(source, file, self._hooks, ast.PyCF_ALLOW_TOP_LEVEL_AWAIT | inherited)
+        return as_cell if code in as_cell.codes else as_module
 
     def open_blocks(self) -> set[str]:
         """Returns the keywords of the blocks that the user's code is in right now."""

@@ -41,16 +41,21 @@ class Rewritten(NamedTuple):
 
 
 @functools.lru_cache(maxsize=64)
-def rewrite(source: str, file: str, hooks: ModuleType) -> Rewritten:
-    rewriter = _Rewriter()
+def rewrite(source: str, file: str, hooks: ModuleType, flags: int | None = None) -> Rewritten:
+    """With `flags`, each statement is compiled by itself, as in a notebook's cell."""
+    rewriter, codes = _Rewriter(), dict[CodeType, CodeType]()
     try:
         with warnings.catch_warnings(action="ignore"):  # The import has shown them.
-            original = compile(source, file, "exec", dont_inherit=True)
-            tree = ast.fix_missing_locations(rewriter.visit(ast.parse(source)))
-            changed = _with_hooks(compile(tree, file, "exec", dont_inherit=True), hooks)
+            module = ast.parse(source)
+            units = [module] if flags is None else [ast.Module([x], []) for x in module.body]
+            for unit in units:
+                original = compile(unit, file, "exec", flags or 0, dont_inherit=True)
+                tree = ast.fix_missing_locations(rewriter.visit(unit))
+                changed = compile(tree, file, "exec", flags or 0, dont_inherit=True)
+                codes.update(_pairs(original, _with_hooks(changed, hooks)))
     except (SyntaxError, RecursionError):
         return Rewritten({}, [])
-    return Rewritten(dict(_pairs(original, changed)), rewriter.blocks)
+    return Rewritten(codes, rewriter.blocks)
 
 
 def _with_hooks(constant: Any, hooks: ModuleType) -> Any:
