@@ -14,17 +14,10 @@ if TYPE_CHECKING:
     from grampus.sdk.loading.load import Loaded
 
 
-def load_all(
-    files: list[str],
-    *,
-    projects: bool = False,
-    format: int | None = None,
-    changes: dict[str, list[str]] | None = None,
-) -> list[Loaded]:
+def load_all(files: list[str], *, projects: bool = False) -> list[Loaded]:
     """Returns the workflows that the files declare. Those that other workflows start come first.
     Raises InvalidInput with the problems of all files. `projects`: a folder with a project file is
-    read with its subfolders. `format`: older projects are read as if they had that one.
-    `changes` then gets what format 3 would change, by workflow."""
+    read with its subfolders."""
     from grampus.sdk.loading.load import load
     from grampus.sdk.loading.loaded import link_started
     from grampus.sdk.notices import labeled
@@ -34,14 +27,11 @@ def load_all(
     if "" in files:
         raise UsageError("the name of a file is empty")
     for path in dict.fromkeys(map(Path, files)):
-        if format and not is_project(path):
-            text = f"--format {format} needs a folder with a grampus.yaml, and {path} isn't one"
-            raise UsageError(text)
         try:
             # The user's module may print while it is imported. That is not output of the command.
             with stdout_to_stderr():
                 if projects and is_project(path):
-                    loaded += _load_project(path, format, {} if changes is None else changes)
+                    loaded += _load_project(path)
                 else:
                     loaded += load(path)
         except InvalidInput as error:
@@ -64,8 +54,7 @@ def load_all(
     return loaded
 
 
-def _load_project(folder: Path, format: int | None, changes: dict[str, list[str]]) -> list[Loaded]:
-    from grampus.sdk.deploying.format_preview import preview_format_2, preview_format_3
+def _load_project(folder: Path) -> list[Loaded]:
     from grampus.sdk.deploying.reading import load_project, open_project
     from grampus.sdk.loading.dag_files import has_airflow_file
     from grampus.sdk.notices import labeled
@@ -73,15 +62,8 @@ def _load_project(folder: Path, format: int | None, changes: dict[str, list[str]
     project = open_project(folder)
     if has_airflow_file(folder):
         note("note: the Airflow DAGs aren't checked here: use `grampus deploy --dry-run`")
-    if format == 3 and project.file.format < 3:
-        loaded, notices, found = preview_format_3(project)
-        changes.update(found)
-    elif format == 2 and not project.whole:
-        loaded, notices = preview_format_2(project)
-    else:
-        loaded = load_project(project)
-        notices = [*project.notes, *project.skipped]
-    for notice in notices:
+    loaded = load_project(project)
+    for notice in (*project.notes, *project.skipped):
         note(labeled(notice))
     return loaded
 

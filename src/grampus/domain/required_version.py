@@ -343,7 +343,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _task("spark", "tasks that use a Spark service", lambda task: task.spark is not None),
     _task("requires", "tasks with an environment", lambda task: bool(task.requires), 4),
     _task("requires=project", "projects that uv installs", lambda t: has_project(t.requires), 9),
-    _task(f"env={IMPORT_PATH}", "projects in format 2", lambda task: IMPORT_PATH in task.env, 9),
+    _task(f"env={IMPORT_PATH}", "projects", lambda task: IMPORT_PATH in task.env, 9),
     _task("requires=order", "ordered index options", lambda t: has_own_order(t.requires), 8),
     *(
         Feature(4, field, "secrets and connections", _has_secrets)

@@ -54,6 +54,7 @@ from grampus.errors import InvalidInput, UsageError
 from grampus.sdk.changes.dynamic_checks import DynamicChecks
 from grampus.sdk.context import LOCAL, Context, Secrets, at_tick
 from grampus.sdk.dynamic.local_history import drive_here
+from grampus.sdk.loading.project.file import read_project_file
 from grampus.sdk.local_run.answers import Answers, answer_of, check_answers
 from grampus.sdk.local_run.command import CommandFailed as CommandFailed
 from grampus.sdk.local_run.command import output_file
@@ -74,7 +75,7 @@ from grampus.sdk.tracing.frozen_values.watching import without_publishing
 from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.trace import Traced
 from grampus.sdk.training.local import training_variables
-from grampus.system.project_root import find_root, format_2_root
+from grampus.system.project_root import find_root, project_of
 from grampus.tasks import runner
 from grampus.tasks.changes.checks import Checks
 from grampus.tasks.failure import NotYet, TaskFailure, class_names, one_line, raised_by_user
@@ -177,7 +178,8 @@ def run_local(
     called = called or SubRun(resolve_params(workflow.params, given, window.scope()), {})
     run = LocalRun(called.params, {} if outputs is None else outputs)
     folder = Path(os.path.abspath(flow.source)).parent
-    root = format_2_root(folder)
+    if (root := project_of(folder)) and not isinstance(tick, Window):
+        read_project_file(root)  # Refuses what a deployment would.
     with (
         in_project(root, flow.source, traced.include) if root else nullcontext(),
         local_secrets(workflow, secrets or {}, connections or {}) as values,

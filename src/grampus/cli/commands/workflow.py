@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from enum import StrEnum
 from itertools import groupby, islice
@@ -67,8 +67,7 @@ def apply(
     may refer to each other in any order. A workflow that has not changed keeps its version.
     Services of the files are applied too: see `grampus service`.
 
-    A folder with a grampus.yaml, or with --source, is a project: it is read with its subfolders,
-    as by `grampus deploy`."""
+    A folder with a grampus.yaml is a project: it is deployed, as by `grampus deploy`."""
     from grampus.cli.publishing import print_versions, publish
     from grampus.sdk.loading.dag_files import has_airflow_file
     from grampus.sdk.tracing.strictness import tracing_with
@@ -82,7 +81,9 @@ def apply(
         )
         return
     if prune or take_over or yes:
-        raise UsageError("--prune, --take-over and --yes need a project: add --source NAME")
+        raise UsageError(
+            "--prune, --take-over and --yes need a project: create one with `grampus init`"
+        )
     if dry_run:
         with tracing_with(strict=strict):
             history.diff_files(connect, files, output)
@@ -102,12 +103,7 @@ def validate(
     files: Files,
     output: Output = Format.text,
     strict: project.Strict = False,
-    format: Annotated[
-        int | None,
-        typer.Option(
-            min=2, max=3, metavar="2|3", help="Show what that `format` would change in a project."
-        ),
-    ] = None,
+    format: project.ProjectFormat = 3,
 ) -> None:
     """Check the workflows of files, without a server.
 
@@ -115,10 +111,9 @@ def validate(
     from grampus.domain.validation.datasets import mapped_writer_hints
     from grampus.sdk.tracing.strictness import tracing_with
 
-    changes: dict[str, list[str]] = {}
     with tracing_with(strict=strict):
-        loaded = load_all(files, projects=True, format=format, changes=changes)
-    _check_dated_reads(loaded, previewed=changes)
+        loaded = load_all(files, projects=True)
+    _check_dated_reads(loaded)
     _note_outside_modules(loaded)
     for each in loaded:
         for hint in mapped_writer_hints(each.workflow):
@@ -126,7 +121,6 @@ def validate(
     if output is Format.json:
         rows = [
             {"source": source_text(x), "name": x.workflow.name, "tasks": len(x.workflow.tasks)}
-            | ({"changes": changes.get(x.workflow.name, [])} if format == 3 else {})
             for x in loaded
         ]
         print_json(rows)
@@ -137,20 +131,16 @@ def validate(
             continue
         count = len(each.workflow.tasks)
         tasks = "1 task" if count == 1 else f"{count} tasks"
-        found = changes.get(each.workflow.name, [])
-        verdict = "would change in format 3:" if found else "is valid"
-        print_line(f"{source_text(each)}: {each.workflow.name}, {tasks}, {verdict}")
-        for change in found:
-            print_line(f"  {change}")
+        print_line(f"{source_text(each)}: {each.workflow.name}, {tasks}, is valid")
 
 
-def _check_dated_reads(loaded: list[Loaded], previewed: Container[str]) -> None:
-    """Raises InvalidInput for the reads that publishing would refuse. A preview only lists them."""
+def _check_dated_reads(loaded: list[Loaded]) -> None:
+    """Raises InvalidInput for the reads that publishing would refuse."""
     from grampus.domain.validation.dated_reads import check_together
 
     by_name = {each.workflow.name: each for each in loaded}
     found = check_together([each.workflow for each in loaded])
-    if problems := [by_name[w.name].locate(x) for w, x in found if w.name not in previewed]:
+    if problems := [by_name[w.name].locate(x) for w, x in found]:
         raise InvalidInput(problems)
 
 

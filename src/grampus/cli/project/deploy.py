@@ -22,7 +22,7 @@ Source = Annotated[
     str | None,
     typer.Option(
         metavar="NAME",
-        help="Deploy the folder as a project of this name, even without a grampus.yaml.",
+        help="Deploy the project under this name, instead of the one in its grampus.yaml.",
     ),
 ]
 DryRun = Annotated[
@@ -34,6 +34,8 @@ Strict = Annotated[
         "--strict", help="Fail if code outside tasks reads data or the clock, instead of warning."
     ),
 ]
+#: There is only one format, so this changes nothing.
+ProjectFormat = Annotated[int, typer.Option("--format", min=3, max=3, hidden=True)]
 Prune = Annotated[
     bool, typer.Option("--prune", help="Delete what the project deployed and no longer has.")
 ]

@@ -12,6 +12,7 @@ import typer
 
 from grampus.cli.options import Format, Output
 from grampus.cli.output import escape, note, print_json
+from grampus.cli.project.deploy import ProjectFormat
 from grampus.errors import UsageError
 from grampus.system.portable import relative_name
 
@@ -24,16 +25,7 @@ def init(
         str | None,
         typer.Option("--name", metavar="NAME", help="Name of the project (default: the folder's)."),
     ] = None,
-    format: Annotated[
-        int | None,
-        typer.Option(
-            min=2,
-            max=3,
-            metavar="2|3",
-            help="The project's format. 3 has the newest rules for data (default: 3, or 2 in a"
-            " folder that has workflows already).",
-        ),
-    ] = None,
+    format: ProjectFormat = 3,
     output: Output = Format.text,
 ) -> None:
     """Create a project with a workflow, a test and a CI job.
@@ -49,7 +41,6 @@ def init(
     """
     from grampus.cli.project.template import EDITOR_SETTINGS, SCHEMA_FILE, project_files
     from grampus.domain.definition.origin import SOURCE_FORMAT, SOURCE_NAME
-    from grampus.sdk.deploying.reading import open_project
     from grampus.system.project_root import find_root
 
     root = Path(os.path.abspath(folder))
@@ -57,21 +48,14 @@ def init(
         raise UsageError(f"{name!r} is not a valid name of a project: use {SOURCE_FORMAT}")
     if (above := find_root(root)) not in (None, root):
         raise UsageError(f"{root} is inside of the project {above}: choose a folder outside of it")
-    if above is not None:
-        format = _kept_format(root, format)
     name = name or re.sub(r"[^A-Za-z0-9_.-]+", "-", root.name).strip("_.-")[:64] or "project"
-    sources = open_project(root, name).sources if root.is_dir() else {}
+    sources = _find_workflows(root, name) if root.is_dir() else []
     has_workflows = bool(sources)
     # Listing the root itself would import scripts such as setup.py.
     paths = {relative_name(path if path.parent == root else path.parent, root) for path in sources}
     listed = sorted(path for path in paths if paths.isdisjoint(map(str, Path(path).parents)))
     files = project_files(
-        root,
-        name,
-        with_example=not has_workflows,
-        workflows=listed or ["workflows"],
-        # Existing workflows were written for the earlier data rules.
-        format=format or (2 if has_workflows else 3),
+        root, name, with_example=not has_workflows, workflows=listed or ["workflows"]
     )
     created = _create(files)
     shown = {path: relative_name(path, root) for path in files}
@@ -99,19 +83,17 @@ def init(
     note("\n  ".join(["\nNext:", *steps]))
 
 
-def _kept_format(root: Path, asked: int | None) -> int:
-    """Returns the format of an existing project. Raises UsageError if another one was asked for."""
-    from grampus.sdk.loading.project.file import read_project_file
+def _find_workflows(root: Path, name: str) -> list[Path]:
+    """Returns the files that declare workflows already."""
+    from grampus.sdk.deploying.reading import open_project
+    from grampus.sdk.loading.dag_files import has_airflow_file
+    from grampus.sdk.loading.project.file import ProjectFile
+    from grampus.sdk.loading.project.tree import Project
+    from grampus.system.project_root import is_project
 
-    kept = read_project_file(root).format
-    if asked is not None and asked != kept:
-        advice = f"write `format: {asked}` in it"
-        if asked > kept:
-            advice = f"run `grampus workflow validate {root} --format {asked}`, and then {advice}"
-        raise UsageError(
-            f"init never changes your grampus.yaml, which is in format {kept}: {advice}"
-        )
-    return kept
+    is_known = is_project(root) or has_airflow_file(root)
+    project = open_project(root) if is_known else Project(root, ProjectFile(name))
+    return list(project.sources or project.declaring_files())
 
 
 def _create(files: dict[Path, str]) -> list[Path]:

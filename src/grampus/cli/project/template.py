@@ -26,8 +26,7 @@ EDITOR_SETTINGS = ".vscode/settings.json"
 _PROJECT = """\
 # This folder is the root of a Grampus project. To publish it: grampus deploy
 project: %(name)s
-format: %(format)s
-checks: 2
+format: 3
 %(reuse)s
 # Grampus imports every Python file in these folders, and reads their YAML workflows.
 workflows: %(workflows)s
@@ -48,11 +47,6 @@ workflows: %(workflows)s
 _REUSE = """
 # The Python steps of a run share a process, so they import their libraries only once.
 reuse: run
-"""
-#: For AGENTS.md in format 3.
-_DATA_RULES = """
-In `reads`, each date must name its own partitions, as in `sales/day={{ tick.date }}`, or say that
-today's data suits any date, as in `regions@latest`. To run a date by hand, pass `--tick`.
 """
 _WORKFLOW = '''\
 from datetime import date
@@ -121,7 +115,10 @@ you write a workflow. It is installed as Markdown: the last line of `grampus --h
 A `@workflow` function runs once, when you publish it, and its calls of tasks return placeholders.
 To use `if` or `for` on results, write `@workflow(dynamic=True)`. Each task has its own folder, so
 return what the next one needs.
-%(data_rules)s
+
+In `reads`, each date must name its own partitions, as in `sales/day={{ tick.date }}`, or say that
+today's data suits any date, as in `regions@latest`. To run a date by hand, pass `--tick`.
+
 ## Check a change
 1. `grampus workflow validate .` finds mistakes, and needs no node.
 2. `my_workflow.local()` runs it in a test: see `workflows/testing.md`.
@@ -248,7 +245,6 @@ def project_files(
     *,
     with_example: bool,
     workflows: Sequence[str] = ("workflows",),
-    format: int = 3,
 ) -> dict[Path, str]:
     """Returns the text of each file. The CI job belongs at the top of the repository."""
     top = find_repository(root) or root
@@ -260,7 +256,6 @@ def project_files(
         "requirement": _requirement(), "folder": json.dumps(relative_name(root, top)),
         "test": "      - run: pip install pytest && pytest\n" * with_example,
         "reuse": _REUSE if with_example else "",
-        "format": str(format), "data_rules": _DATA_RULES if format == 3 else "",
         # A module of the user's with that name would hide the package, or lack the function.
         "package": "example_shared" if _has_other_shared(root) else "shared",
     }  # fmt: skip

@@ -22,6 +22,7 @@ from grampus.sdk.checkout.git import absent_paths, check_repository, find_reposi
 from grampus.sdk.checkout.local_output import find_local_output
 from grampus.sdk.checkout.mistyped_patterns import mistyped_patterns
 from grampus.sdk.loading.bundle import PROJECT_LIMIT, is_lfs_pointer, pack
+from grampus.sdk.loading.dag_files import has_airflow_file
 from grampus.sdk.loading.project.file import read_project_file
 from grampus.system.portable import normal_name
 from grampus.system.project_root import find_root
@@ -146,7 +147,7 @@ def select(folder: Path | None, include: Sequence[str], exclude: Sequence[str]) 
         raise UsageError("\n".join(f"--exclude {text}" for text in mistyped))
     excluded = [(folder, exclude)]
     if root := find_root(folder):
-        of_project = [(root, read_project_file(root).exclude)]
+        of_project = [(root, read_project_file(root, with_dags=has_airflow_file(root)).exclude)]
         if not FileRule(root, of_project).is_excluded(folder):
             excluded = [*of_project, *excluded]
     found = FileRule(folder, excluded).select(include)

@@ -1,6 +1,6 @@
 """Marks the versions that only bring new project files, and deletes old ones that nothing uses.
 
-In format 2, every edit gives each workflow a version, which would keep its bundle forever.
+In a project, every edit gives each workflow a version, which would keep its bundle forever.
 """
 
 from __future__ import annotations

@@ -103,7 +103,7 @@ def deploy(
         "prune": prune, "take_over": take_over, "confirmed": confirmed, "after": source.number,
         "older": is_ancestor(project.root, checkout.commit, source.commit),
         "ancestors": list_ancestors(project.root, checkout.commit, source.commit),
-        "whole": project.whole is not None,
+        "whole": bool(file.workflows),
     }  # fmt: skip
     files = [_as_text(project.name_of(each.source)) for each in loaded]
     stored = {each.bundle for each in source.members}

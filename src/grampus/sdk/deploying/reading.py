@@ -17,8 +17,7 @@ from grampus.sdk.deploying.airflow.file import read_airflow_file
 from grampus.sdk.loading.dag_files import AIRFLOW_FILE, advice_for, has_airflow_file, is_dag_file
 from grampus.sdk.loading.load import DECLARES_NOTHING, finish, load_file
 from grampus.sdk.loading.loaded import Loaded
-from grampus.sdk.loading.project.file import ProjectFile, read_project_file
-from grampus.sdk.loading.project.format_1 import left_behind
+from grampus.sdk.loading.project.file import UPGRADE, ProjectFile, read_project_file
 from grampus.sdk.loading.project.tree import Project
 from grampus.system.project_root import PROJECT_FILE, find_root, is_project
 from grampus.system.text_files import display_path
@@ -27,8 +26,9 @@ _OF_AIRFLOW = ("/logs/", "/airflow.db", "airflow.cfg", "/airflow_settings.yaml")
 
 
 def open_project(folder: Path, source: str | None = None) -> Project:
-    """Returns the project whose root is `folder`. `source` takes the place of its name, and makes
-    a folder without a project file one. Raises UsageError."""
+    """Returns the project whose root is `folder`. `source` takes the place of its name.
+
+    Raises UsageError."""
     root = Path(os.path.abspath(folder))
     if not os.path.isdir(root):
         text = advice_for(root) or "is not a folder: name the root of the project"
@@ -44,26 +44,25 @@ def open_project(folder: Path, source: str | None = None) -> Project:
         raise UsageError(
             f"{root} is only a part of a project: deploy all of it, with grampus deploy {above}"
         )
-    if source is None and (root / AIRFLOW_FILE).is_file():
+    if (root / AIRFLOW_FILE).is_file():
         raise UsageError(
             f"{root / AIRFLOW_FILE} needs the line `airflow: 2` or `airflow: 3`: the version that"
             " your DAGs were written for"
         )
-    if source is None and (advice := advice_for(root)):
+    if advice := advice_for(root):
         raise UsageError(f"{root} {advice}")
-    if source is None:
-        raise UsageError(
-            f"{root} has no {PROJECT_FILE}: create a project with `grampus init`, or name this"
-            " one with --source NAME"
-        )
-    return Project(root, ProjectFile(source))
+    raise UsageError(
+        f"{root} has no {PROJECT_FILE}: create it with `grampus init"
+        f"{f' --name {source}' if source else ''}`. Workers then get all files that git doesn't"
+        " ignore, and paths in tasks start at that folder"
+    )
 
 
 def _open_with_dags(root: Path, source: str | None) -> Project:
     """A folder with an airflow.yaml is a project, with or without a project file."""
     airflow = read_airflow_file(root)
     if is_project(root):
-        file = read_project_file(root)
+        file = read_project_file(root, with_dags=True)
         if airflow.project not in ("", file.name):
             raise UsageError(f"{PROJECT_FILE} names the project: remove `project` in airflow.yaml")
     else:
@@ -88,12 +87,7 @@ def load_project(project: Project) -> list[Loaded]:
             continue
         found, wrong = load_file(path, project)
         if [each.message for each in wrong] == [DECLARES_NOTHING]:
-            if project.whole:
-                continue  # A module with tasks or helpers.
-            # Such as a file whose workflow is behind a condition.
-            text = "is not deployed, because it has no workflow or service at its top level"
-            project.notes.append(Problem(text, wrong[0].file))
-            continue
+            continue  # A module with tasks or helpers.
         problems += wrong
         for each in found:
             if (other := first.setdefault(each.workflow.name, path)) == path:
@@ -104,26 +98,35 @@ def load_project(project: Project) -> list[Loaded]:
         if len(problems) >= MAX_PROBLEMS:
             break
     problems += project.problems
+    if "format" not in project.file.places:
+        problems += _beside_dags(project)
     if has_dags and not loaded:
         project.skipped.clear()  # Such as the YAML files of a DAG factory.
         return finish([], problems)
     if not has_dags and (advice := advice_for(project.root)):
         project.notes.append(Problem(advice, display_path(str(project.root))))
-    if not project.whole and not problems and not has_dags:
-        project.notes += left_behind(project)
     if not loaded and not problems:
         text = "no file of this project declares a workflow or service"
         problems += [Problem(text, display_path(str(project.root))), *project.notes]
     return finish(loaded, problems)
 
 
+def _beside_dags(project: Project) -> Iterator[Problem]:
+    """A folder of DAGs needs no `format`, unless it has workflows of Grampus too."""
+    for path in project.declaring_files():
+        if not is_dag_file(path):
+            text = f"declares a workflow beside the Airflow DAGs: {UPGRADE}"
+            if not is_project(project.root):
+                text += f". Begin the new {PROJECT_FILE} with `project: {project.file.name}`"
+            yield Problem(text, display_path(str(path)))
+            return
+
+
 def check_gone(project: Project, loaded: Sequence[Loaded], gone: Iterable[tuple[str, str]]) -> None:
     """Raises InvalidInput if workflows may only seem to be gone, because a file was skipped.
     `gone` has the name and the file of each workflow that pruning would remove."""
     if gone := list(gone):
-        read = {each.source for each in loaded}
-        if project.whole:
-            read.update(project.sources)
+        read = {*project.sources, *(each.source for each in loaded)}
         if problems := [*_still_there(project, read, gone), *project.skipped]:
             raise InvalidInput(problems)
 

@@ -22,7 +22,7 @@ from grampus.system.text_files import display_path
 
 #: Size limit in bytes of a bundle whose files are inferred from source code.
 BUNDLE_LIMIT = 16 * 1024 * 1024
-#: Size limit in bytes of a project in format 2, and of the folder of a job.
+#: Size limit in bytes of a project, and of the folder of a job.
 PROJECT_LIMIT = 256 * 1024 * 1024
 #: The modification time of every file in a bundle: the earliest that a zip can store.
 _TIME = (1980, 1, 1, 0, 0, 0)

@@ -34,12 +34,11 @@ from grampus.sdk.loading.modules import importing, run_file
 from grampus.sdk.loading.named_files import add_named_files
 from grampus.sdk.loading.packages import ModuleLocation, locate_module
 from grampus.sdk.loading.program_size import PROGRAM_LIMITS, is_huge_program
-from grampus.sdk.loading.project.files import ProjectFiles
-from grampus.sdk.loading.project.format_1 import pack_guessed, unused_lock
 from grampus.sdk.loading.project.tree import Project
 from grampus.sdk.loading.project.whole import WholeFiles, with_import_path
 from grampus.sdk.loading.required_files import Digests, with_digests
 from grampus.sdk.loading.score_paths import with_folder
+from grampus.sdk.loading.single_files import pack_guessed, unused_lock
 from grampus.sdk.loading.source_files import SourceFiles
 from grampus.sdk.loading.yaml.dump import dump
 from grampus.sdk.loading.yaml.file import read_yaml
@@ -49,7 +48,6 @@ from grampus.sdk.tracing.constants import with_main_as
 from grampus.sdk.tracing.declared import recording
 from grampus.sdk.tracing.trace import Traced, display_path
 from grampus.system.file_reads import recording_reads
-from grampus.system.project_root import format_2_root
 from grampus.system.text_files import decode_text, working_in
 
 #: Matches a field of a task whose name ends with a number, such as `tasks.count_2.timeout`.
@@ -79,7 +77,7 @@ class _Declaration(Struct, frozen=True):
     stored: str | None = None
     #: See `Loaded`.
     written: dict[str, str] = {}
-    #: In format 2: the files of the project that importing the declaration has read.
+    #: In a project: its files that importing the declaration has read.
     reads: tuple[Path, ...] = ()
     #: See `Loaded`.
     declared_in: dict[str, Path] = {}
@@ -125,7 +123,7 @@ def load(path: Path) -> list[Loaded]:
     """
     path = Path(os.path.abspath(path))
     if os.path.isdir(path):
-        if format_2_root(path) and (project := Project.around(path)):
+        if project := Project.around(path):
             return _load_part(path, project)
         return _load_folder(path)
     return finish(*load_file(path, Project.around(path.parent)))
@@ -140,20 +138,20 @@ def load_file(path: Path, project: Project | None) -> tuple[list[Loaded], list[P
     around = project.locate(path) if project else locate_module(path)
     for read in found:
         location = read.location(around)
-        if project and project.whole:
+        if project:
             each, wrong = _with_whole_project(read, path, location, project)
             loaded.append(each)
             problems += wrong
             continue
-        needed = _collector(project, path.parent, location, read.task_places)
+        needed = SourceFiles(path.parent, location, read.task_places)
         if path.suffix == ".py" and not location.package:
             needed.add_source(path)
         add_named_files(needed, read.workflow, read.include)
         problems += read.file_problems(needed)
         bundle, wrong, notes = pack_guessed(
-            path.parent, needed.files, path, needed.packages, project, read.include
+            path.parent, needed.files, path, needed.packages, read.include
         )
-        notes += unused_lock(read.workflow, path.parent, project)
+        notes += unused_lock(read.workflow, path.parent)
         problems += [] if read.stored else wrong
         loaded.append(_loaded(read, bundle, path, [*read.all_notes(needed), *notes]))
     return loaded, problems
@@ -162,10 +160,9 @@ def load_file(path: Path, project: Project | None) -> tuple[list[Loaded], list[P
 def _with_whole_project(
     read: _Declaration, path: Path, location: ModuleLocation, project: Project
 ) -> tuple[Loaded, list[Problem]]:
-    """Packs a workflow of a project in format 2. A service with `include` gets only those files, so
+    """Packs a workflow of a project. A service with `include` gets only those files, so
     that other changes don't restart it."""
     whole = project.whole
-    assert whole is not None
     if read.stored or _is_model(read.workflow):
         return _loaded(read, None, path, read.notes), []
     files = whole.files_for(path)
@@ -193,7 +190,7 @@ def _with_whole_project(
 
 
 def _load_part(folder: Path, project: Project) -> list[Loaded]:
-    """Returns the workflows in one folder of a project in format 2."""
+    """Returns the workflows in one folder of a project."""
     loaded: list[Loaded] = []
     problems: list[Problem] = []
     for path in project.sources:
@@ -205,14 +202,6 @@ def _load_part(folder: Path, project: Project) -> list[Loaded]:
         text = "has none of the project's workflows: list it under `workflows` in grampus.yaml"
         problems.append(Problem(text, display_path(str(folder))))
     return finish(loaded, [*problems, *project.problems, *project.skipped])
-
-
-def _collector(
-    project: Project | None, folder: Path, location: ModuleLocation, places: Locations
-) -> SourceFiles:
-    if project is None:
-        return SourceFiles(folder, location, places)
-    return ProjectFiles(project, folder, location, places)
 
 
 def _load_folder(folder: Path) -> list[Loaded]:
@@ -245,9 +234,9 @@ def _load_folder(folder: Path) -> list[Loaded]:
             packages |= needed.packages
             read.append((path, each, each.all_notes(needed)))
             problems += each.file_problems(needed, in_folder=True)
-    bundle, wrong, warnings = pack_guessed(folder, files, folder, packages, None)
+    bundle, wrong, warnings = pack_guessed(folder, files, folder, packages)
     if read and not wrong:
-        read[0][2].extend([*warnings, *unused_lock(read[0][1].workflow, folder, None)])
+        read[0][2].extend([*warnings, *unused_lock(read[0][1].workflow, folder)])
         read[0][2].extend(left_out(folder, files, sources, may_declare_workflow))
     loaded = [_loaded(each, bundle, path, notes) for path, each, notes in read]
     return finish(loaded, [*wrong, *problems])
@@ -353,7 +342,7 @@ def _read_file(
             text = "the file is too large: declare tasks in a loop, and move data into other files"
             return [], [Problem(text, file, allowed=PROGRAM_LIMITS)]
     found, problems = _read_python(path, project)
-    is_module = project and project.whole and [x.message for x in problems] == [DECLARES_NOTHING]
+    is_module = project and [x.message for x in problems] == [DECLARES_NOTHING]
     if not found and not is_module and (advice := advice_for(path)):
         return [], [Problem(advice, file)]
     return found, problems
@@ -394,11 +383,10 @@ def _read_python(path: Path, project: Project | None) -> tuple[list[_Declaration
     from grampus.sdk.tracing.frozen_values.watching import ImportEffects  # YAML doesn't need it.
 
     location = project.locate(path) if project else locate_module(path)
-    is_whole = project is not None and project.whole is not None
-    first = location.root if is_whole else path.parent
+    first = location.root if project else path.parent
     # What a project declares must not depend on where its command is run.
     at_root = working_in(project.root) if project else contextlib.nullcontext()
-    watching = recording_reads(project.root) if project and is_whole else contextlib.nullcontext(())
+    watching = recording_reads(project.root) if project else contextlib.nullcontext(())
     with importing(first, location, project.module_roots if project else ()), at_root:
         before = set(sys.path)
         effects = ImportEffects(location.name, path, project.module_roots if project else ())
@@ -421,7 +409,7 @@ def _read_python(path: Path, project: Project | None) -> tuple[list[_Declaration
         )
         for _, each in traced
     ]
-    if not (is_whole or location.package) and any(
+    if not (project or location.package) and any(
         _calls(each.workflow, location.name) for each in found
     ):
         notes += paths_above(path)
@@ -494,21 +482,21 @@ def _load_function(flow: object) -> tuple[Loaded, list[WorkflowFunction]]:
     folder = path.parents[depth + (1 if path.name == "__init__.py" else 0)]
     workflow = _rename_main(traced.workflow)
     read = msgspec.structs.replace(_of_traced(traced), workflow=workflow)
-    if project and project.whole:
+    if project:
         root = location.root if module == "__main__" else folder
         location = msgspec.structs.replace(location, root=root)
         loaded, wrong = _with_whole_project(read, path, location, project)
     else:
-        needed = _collector(project, folder, location, read.task_places)
+        needed = SourceFiles(folder, location, read.task_places)
         needed.add_source(path)
         if depth:
             needed.add_module(module)
         add_named_files(needed, workflow, read.include)
         bundle, wrong, notes = pack_guessed(
-            folder, needed.files, path, needed.packages, project, read.include
+            folder, needed.files, path, needed.packages, read.include
         )
         wrong = [*read.named(needed.problems), *wrong]
-        notes += unused_lock(workflow, folder, project)
+        notes += unused_lock(workflow, folder)
         loaded = _loaded(read, bundle, path, [*read.all_notes(needed), *notes])
     problems = _with_names([*traced.problems, *wrong], location.name, path, [workflow])
     (loaded,) = finish([loaded], problems)

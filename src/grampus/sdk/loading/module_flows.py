@@ -24,8 +24,7 @@ def flows_of(
 ) -> tuple[list[Flow], list[Problem]]:
     """Returns what the module has created, and warnings about what is left out.
 
-    Earlier releases publish only what the file itself defines and keeps in a variable. Outside of a
-    project, a file that they accept must not begin to publish more."""
+    Outside of a project, a file that keeps workflows in variables publishes only those."""
     values = dict.fromkeys(each for each in vars(module).values() if isinstance(each, _KINDS))
     named = [each for each in values if each.__module__ == module.__name__]
     known = set(map(_identity, named))
@@ -61,5 +60,5 @@ def _why_left_out(name: str, applied: set[str]) -> str:
         return f"this `{name}` is not applied, because another one has the same name: rename one"
     return (
         f"`{name}` is not applied. To apply workflows that a loop or another module creates, make"
-        " this folder a project: add a grampus.yaml with `project: NAME`"
+        " this folder a project with `grampus init`"
     )

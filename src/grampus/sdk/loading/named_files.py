@@ -102,7 +102,7 @@ def _add_task(
         if not sources.add_path(f"./{path}", sources.folder):
             text = f"there is no file or folder {path} {sources.beside}"
             if path == ".":
-                text = "to install the project itself, add the line `format: 2` to its grampus.yaml"
+                text = "to install this folder itself, make it a project with `grampus init`"
             sources.add_problem(f"tasks.{task.name}.requires", text)
     match task.action:
         case Shell(command=command):
@@ -119,7 +119,7 @@ def _add_task(
         case Notebook(file=str(file), folder=folder, params=params):
             field = f"tasks.{task.name}.notebook.file"
             if _add_file(sources, field, file):
-                notebook, own = sources.locate(file), (sources.folder / file).parent
+                notebook, own = sources.folder / file, (sources.folder / file).parent
                 start = base if task.cwd or folder == "none" else own
                 taken = [defaults.get(name) for name in references_of(task).params]
                 texts = [fill_params(text, defaults) for text in texts_in([params, taken])]
@@ -130,7 +130,7 @@ def _required_paths(sources: SourceFiles, task: Task) -> Iterator[str]:
     """Yields the files and folders from which a task installs packages."""
     yield from filter(None, map(local_path, task.requires))
     for project in filter(None, map(project_line, task.requires)):
-        read = reader_of(sources.locate(project.folder + project.file).parent)
+        read = reader_of(sources.folder / project.folder)
         for name in (*filter(read, PROJECT_FILES), *local_paths(read)):
             yield normal_name(project.folder + name)
 
@@ -165,7 +165,7 @@ def _add_words(
         if before == "-m" and re.match(r"[A-Za-z_][\w.]*\Z", word):
             sources.add_module(word)
         else:
-            sources.add_word(before, word, base)
+            sources.add_path(word, base)
     for word in expanded_words(command, defaults):
         sources.add_likely(word, base, field)
 
@@ -180,7 +180,7 @@ def _check_scripts(sources: SourceFiles, workflow: Workflow, defaults: Mapping[s
             continue
         command = task.action.command
         for word in dict.fromkeys([*plain_words(command), *expanded_words(command, defaults)]):
-            path = sources.locate(os.path.join(task.cwd or "", word))
+            path = sources.folder / (task.cwd or "") / word
             if path not in packed or not fits_bundle(path):
                 continue
             if fault := script_fault(word, read(path), command):
@@ -227,7 +227,7 @@ def _add_file(sources: SourceFiles, field: str, file: str) -> bool:
 
 def _add_statements(sources: SourceFiles, task: Task, file: str, url: str) -> None:
     field = f"tasks.{task.name}.sql.file"
-    if _add_file(sources, field, file) and fits_bundle(path := sources.locate(file)):
+    if _add_file(sources, field, file) and fits_bundle(path := sources.folder / file):
         try:
             text = decode_text(path.read_bytes(), display_path(str(path)))
         except InvalidInput as error:
@@ -269,7 +269,7 @@ def _add_call(
             text = f"there is no module `{module}` next to the workflow file{hint}"
             sources.add_problem(field, text, repr(call))
         return
-    path = sources.locate(f"{module.replace('.', '/')}.py")
+    path = sources.folder / f"{module.replace('.', '/')}.py"
     if not fits_bundle(path):
         return
     if path not in defined_names:

@@ -84,10 +84,6 @@ class SourceFiles:
         if len(self.missing) < _MAX_NOTES and all(each.message != message for each in self.missing):
             self.missing.append(with_location(Problem(message, field=field), self._places))
 
-    def locate(self, name: str) -> Path:
-        """Returns the file or folder that tasks find under the relative path `name`."""
-        return self.folder / name
-
     def sent(self) -> frozenset[Path]:
         """Returns all files that have been collected so far."""
         return frozenset([*self.files, *(path for _, path in self.packages)])
@@ -180,14 +176,6 @@ class SourceFiles:
         files = {*self._already_packed, *self.files, *(path for _, path in self.packages)}
         return _Room(BUNDLE_LIMIT, FILES_LIMIT).without(files)
 
-    def has_room_for(self, files: set[Path], text: str, field: str) -> bool:
-        """Returns False, and adds a note about the path `text`, if its files don't fit."""
-        new = files - self.files.keys() - {path for _, path in self.packages}
-        if new and not self._room().without(new).is_left:
-            self.add_note(field, f"{text} is not sent to workers: {_NO_ROOM}")
-            return False
-        return True
-
     def add_pattern(self, pattern: str) -> None:
         """Adds the files that a pattern of `include` matches."""
         if pattern.startswith("/") or ".." in Path(pattern).parts or not pattern:
@@ -205,10 +193,6 @@ class SourceFiles:
     def split_command(self, command: str) -> list[tuple[str, str]]:
         """Returns the parts of a command, each with the folder in which to look for its paths."""
         return [(command, ".")]
-
-    def add_word(self, before: str, word: str, base: Path) -> None:
-        """Adds a word of a command, if it is a path. `before` is the word before it."""
-        self.add_path(word, base)
 
     def add_path(self, text: str, base: Path) -> bool:
         """Adds the file or folder `text`, relative to `base`. Returns False if there is none, or if

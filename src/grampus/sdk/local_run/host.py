@@ -20,7 +20,6 @@ from grampus.domain.workflow import Notebook, Python, Score, Shell, Sql, Task
 from grampus.ids import run_id
 from grampus.sdk.local_run.command import run_command
 from grampus.system.portable import IS_LINUX
-from grampus.system.project_root import base_of
 from grampus.tasks.changes.checks import Checks
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.kinds.python import awaited
@@ -93,13 +92,12 @@ class CallerHost(Host):
         self.cwd = os.path.expanduser(folder)
 
     def working_directory(self) -> str:
-        if not isinstance(action := self.spec.task.action, Shell):
+        if not isinstance(self.spec.task.action, Shell):
             return os.getcwd()
-        base = base_of(self._folder, [self.cwd] if self.cwd else action.command.split())
-        return str(base / self.cwd)
+        return str(self._folder / self.cwd)
 
     def folder_of(self, file: str | None) -> str:
-        return str(base_of(self._folder, [file or ""]))
+        return str(self._folder)
 
     def import_module(self, action: Python) -> None:
         """The caller has imported it."""
@@ -113,9 +111,8 @@ class CallerHost(Host):
 
     def run_shell(self, action: Shell, scope: Mapping[str, Any]) -> Any:
         command = render_command(action.command, scope)
-        base = base_of(self._folder, [self.cwd] if self.cwd else command.split())
         with self._checks.command(scope):
-            return run_command(self.spec.task, command, base / self.cwd)
+            return run_command(self.spec.task, command, self._folder / self.cwd)
 
     def run_score(self, action: Score, scope: Mapping[str, Any]) -> Any:
         """Applies the model of the node that `Client()` finds."""

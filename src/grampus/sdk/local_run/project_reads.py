@@ -22,7 +22,7 @@ DATASET_FOLDERS: ContextVar[set[Path]] = ContextVar("grampus_dataset_folders")
 
 @contextmanager
 def in_project(root: Path, source: Path, include: Sequence[str]) -> Iterator[None]:
-    """Runs the block at the root of a project in format 2, for a workflow in the file `source`."""
+    """Runs the block at the root of a project, for a workflow in the file `source`."""
     source = source.absolute()
     token = DATASET_FOLDERS.set(datasets := DATASET_FOLDERS.get(set()))
     try:

@@ -16,7 +16,7 @@ from grampus.errors import NotFound
 from grampus.http_client.transport import Transport
 from grampus.sdk.http.documents import API
 from grampus.sdk.loading.loaded import Loaded
-from grampus.system.project_root import base_of
+from grampus.system.project_root import project_of
 
 
 def with_written_params(transport: Transport, loaded: Loaded) -> Loaded:
@@ -42,8 +42,8 @@ def _read(transport: Transport, loaded: Loaded, action: Notebook) -> bytes:
     """Returns the notebook, or nothing if it is missing, which its task reports."""
     with suppress(NotFound, OSError):
         if action.path is None:
-            file = action.file or ""
-            return (base_of(loaded.source.parent, [file]) / file).read_bytes()
+            folder = loaded.source.parent
+            return ((project_of(folder) or folder) / (action.file or "")).read_bytes()
         query = None if action.version is None else {"version": action.version}
         return transport.request("GET", f"{API}/notes/{quote(action.path)}", query=query).content
     return b""

@@ -9,14 +9,14 @@ from grampus.domain.templates.template import texts_in
 from grampus.domain.workflow import Python, Workflow
 from grampus.errors import Problem
 from grampus.sdk.tracing.recording import Place
-from grampus.system.project_root import format_2_root
+from grampus.system.project_root import project_of
 
 
 def checkout_path_notes(
     workflow: Workflow, folder: Path, places: Mapping[str, Place]
 ) -> Iterator[Problem]:
     """Yields a warning for the first such path on each line. `folder` has the workflow's file."""
-    root = format_2_root(folder)
+    root = project_of(folder)
     if root is None:
         return
     values: list[tuple[str, object]] = [("", param.default) for param in workflow.params]

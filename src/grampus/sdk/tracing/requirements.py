@@ -43,7 +43,7 @@ from grampus.sdk.tracing.uv_projects import (
     workspace_lock,
 )
 from grampus.system.portable import relative_name
-from grampus.system.project_root import base_of, format_2_root
+from grampus.system.project_root import find_root, project_of
 
 #: These names mean a file if there is one. A script called `dbt` does not hide that package.
 _MAY_BE_FILE = re.compile(r"[./]|^(requirements|constraints)")
@@ -92,8 +92,8 @@ def _limited(lines: Iterable[str]) -> Iterator[str]:
 
 
 def default_requires(folder: Path | None) -> str | None:
-    """Returns `requires` for a workflow in `folder` that sets none: in format 2, the lock file."""
-    root = format_2_root(folder) if folder else None
+    """Returns `requires` for a workflow in `folder` that sets none: in a project, the lock file."""
+    root = project_of(folder) if folder else None
     return LOCK if root and os.path.isfile(root / LOCK) else None
 
 
@@ -105,14 +105,16 @@ def _expand(
     locate: Locate | None,
 ) -> Iterator[str]:
     """Yields requirements, with the content of files in place of their names."""
-    root = format_2_root(folder)
+    root = project_of(folder)
     for line in map(as_itself, lines):
         name = _named_file(line.strip(), root or folder)
         if name is None:
             yield line
             continue
         file = without_selection(name)
-        base = base_of(folder, [file])
+        base = root or folder
+        if not os.path.exists(base / file):
+            base = find_root(folder) or folder  # A job can name a file of its project.
         if not os.path.isfile(base / file):
             where = "in the project's root" if root else "beside the workflow's"
             raise ValueError(f"there is no file {file} {where}")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Container, Iterable
 from pathlib import Path
 from typing import Any, Literal
@@ -24,7 +23,7 @@ def workflow_reuse(value: Any) -> Literal["run", False]:
 
 def project_reuse(folder: Path) -> Literal["run", False]:
     """Returns the default for the workflows in `folder`."""
-    return "run" if reuses_processes(Path(os.path.abspath(folder))) else False
+    return "run" if reuses_processes(folder) else False
 
 
 def with_sharing(tasks: Iterable[Task], decided: Container[str]) -> list[Task]:

@@ -66,9 +66,9 @@ def without_scratch(source: str, files: list[str]) -> list[str]:
 
 def advise_scratch(source: str) -> str:
     """Says where temporary files get no warning."""
-    from grampus.system.project_root import format_2_root
+    from grampus.system.project_root import is_project
 
-    if source and format_2_root(Path(source)) == Path(source):
+    if source and is_project(Path(source)):
         return "List temporary ones under `scratch` in grampus.yaml"
     return "Write temporary ones to a temporary directory, or delete them"
 

@@ -113,7 +113,7 @@ def _in_working_copy(task: Task, code: Path) -> tuple[Task, Path]:
         return task, code
     if IMPORT_PATH in task.env:
         return task, root
-    # Outside of format 2, a bundle has these modules beside the workflow.
+    # The workflow was published as a single file, with these modules beside it.
     path = ":".join(os.path.relpath(each, code) for each in (code, root, root / "src"))
     return msgspec.structs.replace(task, env=task.env | {IMPORT_PATH: path}), code
 

@@ -14,7 +14,7 @@ from grampus.domain.definition.requirements import local_path
 from grampus.domain.workflow import Shell, Task
 from grampus.sdk.client import Client
 from grampus.sdk.local_run.debugging import ask_for_secrets
-from grampus.system.project_root import format_2_root
+from grampus.system.project_root import project_of
 
 
 def read_pins(client: Client, run: str, task: Task) -> Pins | None:
@@ -46,7 +46,7 @@ def choose_python(
 
     if code is None or not any(map(local_path, task.requires)):
         return install(task.requires, folder, pins)
-    root = format_2_root(code) or code
+    root = project_of(code) or code
     update_sources(folder / CODE, root)
     python = install(task.requires, folder, pins)
     if Path(python).is_relative_to(folder):

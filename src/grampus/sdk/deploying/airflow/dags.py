@@ -52,7 +52,6 @@ from grampus.sdk.deploying.airflow.translation import (
 from grampus.sdk.loading.dag_files import AIRFLOW_FILE
 from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.loading.project.tree import Project
-from grampus.sdk.loading.project.whole import WholeProject
 from grampus.sdk.loading.required_files import with_digests
 from grampus.sdk.operations.cluster import ClusterOperations
 from grampus.sdk.operations.outputs import OutputOperations
@@ -247,7 +246,7 @@ def _pack(project: Project, file: AirflowFile, packages: Packages) -> tuple[Fold
     root = project.root
     config = read_config(file, root, project.notes)
     dags, plugins = folders_of(file, config, root, project.notes)
-    whole = project.whole or WholeProject(project.rule, project.file)
+    whole = project.whole
     paths = dict.fromkeys(
         [*sorted(whole.files_for(root / dags), key=str), *(whole.matches(".airflowignore") or ())]
     )

@@ -21,7 +21,7 @@ from grampus.system.text_files import decode_text, display_path
 
 _SIZE_LIMIT = 1024 * 1024
 _FIELDS = (
-    "project", "format", "checks", "reuse", "workflows", "exclude", "parts", "scratch", "pools",
+    "project", "format", "reuse", "workflows", "exclude", "parts", "scratch", "pools",
     "alerts",
 )  # fmt: skip
 #: The fields of an alert rule, which are the options of `grampus alert add`, and their names in
@@ -32,13 +32,24 @@ _RULE = {
 #: The fields with patterns as in a `.gitignore`.
 _PATTERNS = ("exclude", "scratch")
 _LISTS = ("on", "tags", "owners")
+_NEW_RULES = (
+    "Each date must then name its own partitions in `reads`, or read `NAME@latest`, and a run by"
+    " hand needs --tick to reload a date. `grampus workflow validate .` lists what to change"
+)
+#: The steps for a project without `format`, which sent only the files that its workflows named.
+UPGRADE = (
+    f"add the lines `format: 3` and `workflows: [FOLDER, ...]` to {PROJECT_FILE}. Grampus imports"
+    " every Python file in those folders. Workers get all files that git doesn't ignore, so list"
+    " private and large ones under `exclude`, where `*` no longer matches `/`. Paths in tasks,"
+    f" `include` and `requires` must start at the project's root. {_NEW_RULES}"
+)
 
 
 class ProjectFile(Struct, frozen=True):
     #: The source under which the cluster knows the project.
     name: str
     #: The folders and files that are searched for workflows, relative to the root.
-    workflows: tuple[str, ...] = (".",)
+    workflows: tuple[str, ...] = ()
     #: Patterns of paths that are neither searched nor sent to workers.
     exclude: tuple[str, ...] = ()
     #: The places of each, or its `places` and `rate`.
@@ -46,17 +57,15 @@ class ProjectFile(Struct, frozen=True):
     #: Each rule as the API takes it. The server checks the values.
     alerts: tuple[dict[str, Any], ...] = ()
     places: Locations = {}
-    #: In format 2, the project ships whole. In format 1, its source text decides what is sent.
-    #: Format 3 is format 2 with the newer data rules.
-    format: int = 1
     #: Patterns of folders whose files are sent only with their own workflows.
     parts: tuple[str, ...] = ()
     #: Patterns of paths that tasks leave without a warning. Workers read them from the bundle.
     scratch: tuple[str, ...] = ()
 
 
-def read_project_file(root: Path) -> ProjectFile:
-    """Raises InvalidInput with all problems."""
+def read_project_file(root: Path, *, with_dags: bool = False) -> ProjectFile:
+    """`with_dags`: the project has Airflow DAGs, so it needs no workflows of its own. Raises
+    InvalidInput with all problems."""
     path = root / PROJECT_FILE
     file = display_path(str(path))
     try:
@@ -71,21 +80,21 @@ def read_project_file(root: Path) -> ProjectFile:
         raise InvalidInput([Problem("has to be one document with the line `project: NAME`", file)])
     places = documents[0].places
     fields = {name: value for name, value in fields.items() if value is not None}
+    fields.pop("checks", None)  # It is valid, and has no effect: every project has all checks.
     if "project" in fields:
         fields["project"] = documents[0].written.get("project", fields["project"])
-    if not (problems := list(_check(fields))):
+    if not (problems := [*_check(fields), *_check_format(fields, with_dags)]):
         mistyped = mistyped_patterns(root, _listed(fields.get("exclude", [])))
         problems = [Problem(text, field="exclude") for text in mistyped]
     if problems:
         raise InvalidInput([with_location(each, places) for each in problems])
     return ProjectFile(
         fields["project"],
-        tuple(str(PurePosixPath(each)) for each in _listed(fields.get("workflows", "."))),
+        tuple(str(PurePosixPath(each)) for each in _listed(fields.get("workflows", []))),
         tuple(_listed(fields.get("exclude", []))),
         fields.get("pools", {}),
         tuple(map(_as_request, fields.get("alerts", ()))),
         places,
-        fields.get("format", 1),
         tuple(str(PurePosixPath(each)) for each in _listed(fields.get("parts", []))),
         tuple(_listed(fields.get("scratch", []))),
     )
@@ -109,17 +118,6 @@ def _check(fields: dict[str, Any]) -> Iterator[Problem]:
     if not isinstance(name, str) or not re.fullmatch(SOURCE_NAME, name):
         text = "needs a name, such as `project: analytics`"
         yield Problem(text, field="project", allowed=SOURCE_FORMAT)
-    if type(number := fields.get("format", 1)) is not int or number not in (1, 2, 3):
-        text = "is not a known format"
-        yield Problem(text, field="format", found=repr(number), allowed="1, 2, 3")
-    elif number >= 2 and not fields.get("workflows"):
-        text = "needs the folders or files to import: add a line such as `workflows: [workflows]`"
-        yield Problem(text, field="format")
-    elif number == 1:
-        for field in sorted(fields.keys() & {"parts", "scratch"}):
-            yield Problem("needs the line `format: 2`", field=field)
-    if type(level := fields.get("checks", 1)) is not int or level not in (1, 2):
-        yield Problem("is not a known level", field="checks", found=repr(level), allowed="1, 2")
     if (reuse := fields.get("reuse", False)) is not False and reuse != "run":
         allowed = "run or false; only a task can have true"
         yield Problem("cannot be used", field="reuse", found=repr(reuse), allowed=allowed)
@@ -144,6 +142,23 @@ def _check(fields: dict[str, Any]) -> Iterator[Problem]:
             yield from _unknown(rule, tuple(_RULE), f"alerts[{number}].")
             if "on" not in rule or ("to" in rule) == ("run" in rule):
                 yield Problem("needs `on`, and either `to` or `run`", field=f"alerts[{number}]")
+
+
+def _check_format(fields: dict[str, Any], with_dags: bool) -> Iterator[Problem]:
+    number = fields.get("format")
+    if with_dags and not fields.get("workflows") and number in (None, 3):
+        return
+    if number is None:
+        yield Problem(f"is missing: {UPGRADE}", field="format")
+    elif number == 1:
+        yield Problem(f"1 is no longer supported: remove it, and {UPGRADE}", field="format")
+    elif number == 2:
+        yield Problem(f"2 is no longer supported: write `format: 3`. {_NEW_RULES}", field="format")
+    elif type(number) is not int or number != 3:
+        yield Problem("is not a known format", field="format", found=repr(number), allowed="3")
+    elif not fields.get("workflows"):
+        text = "needs the folders or files to import: add a line such as `workflows: [workflows]`"
+        yield Problem(text, field="format")
 
 
 def _unknown(fields: dict[str, Any], known: tuple[str, ...], path: str) -> Iterator[Problem]:

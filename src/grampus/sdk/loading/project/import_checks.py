@@ -1,5 +1,5 @@
-"""Checks that importing a file of a project in format 2 has used only what workers will have:
-the files that are sent, the locked packages, and a suitable Python."""
+"""Checks that importing a file of a project has used only what workers will have: the files
+that are sent, the locked packages, and a suitable Python."""
 
 from __future__ import annotations
 

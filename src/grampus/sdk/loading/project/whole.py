@@ -1,4 +1,4 @@
-"""Packs a project in format 2: all its files in their own layout, with no guessing from source."""
+"""Packs a project: all its files in their own layout, with no guessing from source."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ from grampus.sdk.tracing.frozen_values.earlier_import import (
 from grampus.sdk.tracing.frozen_values.messages import warnings_for
 from grampus.sdk.tracing.frozen_values.outline import outline_of
 from grampus.sdk.tracing.frozen_values.used_lines import UsedLines
-from grampus.system.project_root import find_root, format_2_root
+from grampus.system.project_root import find_root, project_of
 from grampus.tasks.effects.kinds import Effect, Kind, Place
 from grampus.tasks.effects.own_files import OwnFiles, is_inside
 from grampus.tasks.effects.policy import CONSTANT, GRAPH, Column
@@ -161,7 +161,7 @@ class GraphEffects(_Recording):
         """A task's folders start at its project or its file, and those of `local()` here."""
         names = {bundle_path(task, use.folder) for task in tasks for use in uses_of(task)}
         file = Path(os.path.abspath(self._place.file))
-        tops = (format_2_root(file.parent) or file.parent, Path()) if names else ()
+        tops = (project_of(file.parent) or file.parent, Path()) if names else ()
         return {top / name for top in tops for name in names}
 
     def _infer(self, used: UsedLines) -> list[Effect]:

@@ -1,7 +1,7 @@
-"""Warns about what may be left out or replaced outside of format 2.
+"""Packs a file or folder outside a project, and warns about what may be left out or replaced.
 
-There, source text decides what is sent: see `source_files`, and `files`, `factories` and
-`data_files` in this package. That analysis is frozen. Where it misses, add a warning here.
+There, source text decides what is sent: see `source_files`. That analysis is frozen. Where it
+misses, add a warning here.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ import os
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-from grampus.domain.credential_files import find_credentials, is_hidden
-from grampus.domain.definition.project_lines import LOCK, PROJECT_FILES
+from grampus.domain.credential_files import find_credentials
+from grampus.domain.definition.project_lines import LOCK
 from grampus.domain.workflow import Notebook, Python, Shell, Workflow
 from grampus.errors import Problem
 from grampus.sdk.checkout.file_rule import USE_SECRETS, FileRule, hidden_patterns, listed, patterns
@@ -20,12 +20,10 @@ from grampus.sdk.checkout.git import find_repository
 from grampus.sdk.checkout.local_output import find_local_output, is_local_dataset
 from grampus.sdk.loading.bundle import pack
 from grampus.sdk.loading.packages import syntax_tree
-from grampus.sdk.loading.project.tree import Project
 from grampus.system.portable import normal_name, relative_name
-from grampus.system.project_root import PROJECT_FILE
 from grampus.system.text_files import display_path
 
-_SWITCH = f"add the line `format: 2` to {PROJECT_FILE}"
+_SWITCH = "create a project with `grampus init`"
 
 
 def pack_guessed(
@@ -33,7 +31,6 @@ def pack_guessed(
     files: Iterable[Path],
     source: Path,
     packages: Iterable[tuple[Path, Path]],
-    project: Project | None,
     include: Sequence[str] = (),
 ) -> tuple[bytes | None, list[Problem], list[Problem]]:
     """Like `pack`, but without what a `.grampusignore` names, and without the credential files that
@@ -46,7 +43,7 @@ def pack_guessed(
     local = find_local_output(Path(os.path.abspath(file)) for _, file in pairs)
     for base, file in pairs:
         if base not in rules:
-            rules[base] = project.rule if project else FileRule(base)
+            rules[base] = FileRule(base)
         path, name = Path(os.path.abspath(file)), relative_name(file, base)
         if path != source and rules[base].is_private(path):
             private.append(name)
@@ -59,17 +56,15 @@ def pack_guessed(
         first = Path(os.path.abspath(kept.setdefault(name, (base, file))[1]))
         if first != path:
             replaced = f"{display_path(str(first))} replaces {display_path(str(path))}"
-            notes.append(f"on workers, {replaced}. To keep both, {_switch(project)}")
-        elif project:
-            project.packed.add(path)
+            notes.append(f"on workers, {replaced}. To keep both, {_SWITCH}")
         elif path != source and rules[base].is_ignored(path):
             ignored.append(name)
-    if project is None and source != folder:
+    if source != folder:
         packed = {Path(os.path.abspath(file)) for _, file in kept.values()}
         if named := sorted(_named_in_code(folder, packed | local.left_out) - {*private, *withheld}):
             notes.append(
                 f"the code mentions {listed(named)}, which workers don't get: use `include`, or"
-                f" {_switch(project)}"
+                f" {_SWITCH}"
             )
     notes += local.notes(folder)
     if private:
@@ -82,9 +77,9 @@ def pack_guessed(
     if ignored:
         notes.append(
             f"sending files that git ignores: {listed(ignored)}. To keep them here, list them in"
-            f" .grampusignore, or {_switch(project)}"
+            f" .grampusignore, or {_SWITCH}"
         )
-    bundle, problems = pack(folder, (), source, kept.values(), project.root if project else None)
+    bundle, problems = pack(folder, (), source, kept.values())
     return bundle, problems, [Problem(text, display_path(str(source))) for text in notes]
 
 
@@ -112,62 +107,13 @@ def _named_in_code(folder: Path, packed: set[Path]) -> set[str]:
     return {name for name in found if not is_local_dataset(folder / name)}
 
 
-def _switch(project: Project | None) -> str:
-    return _SWITCH if project else "run `grampus init`, which creates a project with `format: 2`"
-
-
-def unused_lock(workflow: Workflow, folder: Path, project: Project | None) -> Iterator[Problem]:
+def unused_lock(workflow: Workflow, folder: Path) -> Iterator[Problem]:
     """Yields a warning if tasks use the worker's packages, although there is a lock file."""
     plain = [task for task in workflow.tasks if not (task.requires or task.python or task.image)]
     if not any(isinstance(task.action, Python | Notebook | Shell) for task in plain):
         return
-    top = project.root if project else find_repository(folder) or folder
+    top = find_repository(folder) or folder
     for lock in dict.fromkeys((folder / LOCK, top / LOCK)):
         if os.path.isfile(lock):
-            text = f"tasks use the worker's packages instead. To install these, {_switch(project)}"
+            text = f"tasks use the worker's packages instead. To install these, {_SWITCH}"
             yield Problem(text, display_path(str(lock)))
-
-
-def left_behind(project: Project) -> Iterator[Problem]:
-    """Yields warnings about a project whose workflows have all been packed."""
-    at = display_path(str(project.root / PROJECT_FILE))
-    if unread := [x for x in map(project.name_of, _using_grampus(project)) if not _is_aside(x)]:
-        yield Problem(
-            f"Grampus didn't import {listed(unread)}, so any workflows created there are left out."
-            f" To find workflows by importing, {_SWITCH}",
-            at,
-        )
-    try:
-        names = project.rule.select().sizes
-    except OSError:
-        return  # An unreadable folder that no workflow needs.
-    used = {*project.packed, *project.sources}
-    if left := sorted(x for x in names if project.root / x not in used and not _is_aside(x)):
-        yield Problem(f"workers don't get {listed(left)}. To send all files, {_SWITCH}", at)
-
-
-def _using_grampus(project: Project) -> list[Path]:
-    """Returns the unread files that import Grampus, directly or through modules of the project."""
-    imports = {}
-    for path in (*project.unread, *project.packed, *project.sources):
-        if path.suffix == ".py":
-            found = project.imports_of(path)
-            names = [*found.absolute, *(name for _, name in found.relative)]
-            imports[path] = {part for name in names for part in name.split(".")}
-    users: set[Path] = set()
-    modules = {"grampus"}
-    while new := {path for path, names in imports.items() if names & modules} - users:
-        users |= new
-        modules = {path.parent.name if path.stem == "__init__" else path.stem for path in new}
-    return [path for path in project.unread if path in users]
-
-
-def _is_aside(name: str) -> bool:
-    """Returns True for tests, documentation and the settings of tools."""
-    file = os.path.basename(name)
-    return (
-        is_hidden(name)
-        or name.startswith(("tests/", "test/", "docs/"))
-        or file.startswith(("test_", "README", "LICENSE", "requirements"))
-        or file in (PROJECT_FILE, "AGENTS.md", "conftest.py", "__init__.py", *PROJECT_FILES)
-    )
