@@ -57,7 +57,7 @@ tasks:
 
 def write_project(root: Path, size: int) -> None:
     files = {
-        "grampus.yaml": "project: bench\nformat: 2\nworkflows: [workflows]\n",
+        "grampus.yaml": "project: bench\nformat: 3\nworkflows: [workflows]\n",
         "shared/__init__.py": "",
     }
     more = "".join(f"\n\ndef other_{n}(rows):\n    return rows + {n}\n" for n in range(20))

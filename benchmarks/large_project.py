@@ -36,7 +36,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder, running(warm=True) as node:
         for name, count in sizes.items():
             files = {f"lib/d{n // 10}/m{n}.py": f"x = {n}\n" * 100 for n in range(count)}
-            files["grampus.yaml"] = f"project: {name}\nformat: 2\nworkflows: [flow.py]"
+            files["grampus.yaml"] = f"project: {name}\nformat: 3\nworkflows: [flow.py]"
             files["flow.py"] = SOURCE.format(name=name, count=CHAIN)
             write_files(Path(folder, name), files)
             took = timed(partial(node.client.deploy, Path(folder, name)))

@@ -280,7 +280,7 @@ def NAME():
     shell("echo n=$(cat query.sql) > $GRAMPUS_OUTPUT", name="query", cache=True)
 """
 FILES = {
-    "project/grampus.yaml": "project: NAME\nformat: 2\nworkflows: [flow.py]\n",
+    "project/grampus.yaml": "project: NAME\nformat: 3\nworkflows: [flow.py]\n",
     "project/flow.py": FLOW,
     "project/rules.py": "RATE = <rate>",
     "project/query.sql": "select <query>",
@@ -471,7 +471,7 @@ def {tmp_path.name}():
 
 
 SHOP = {
-    "grampus.yaml": "project: shop\nformat: 2\nworkflows: [flow.py]",
+    "grampus.yaml": "project: shop\nformat: 3\nworkflows: [flow.py]",
     "pyproject.toml": """
 project = {name = "shop", version = "1.0", requires-python = ">=3.11"}
 build-system = {requires = [], build-backend = "backend", backend-path = ["."]}

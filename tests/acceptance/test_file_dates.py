@@ -18,7 +18,10 @@ TASKS = {
 def test_every_way_to_publish_dates_only_what_it_changes(tmp_path):
     ground, project = Ground(tmp_path), tmp_path / "shop"
     flow = {"workflow": "w", "include": ["rates", "sub"], "tasks": TASKS}
-    files = {"grampus.yaml": b"project: shop\n", "w.yaml": json.dumps(flow).encode()}
+    files = {
+        "grampus.yaml": b"project: shop\nformat: 3\nworkflows: [.]\n",
+        "w.yaml": json.dumps(flow).encode(),
+    }
     write(project, files | {"rates": b"19", "sub/fixed": b""})
     with ground.up(), ground.client(60) as client:
         dates = set()

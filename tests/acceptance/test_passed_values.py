@@ -82,7 +82,7 @@ def large():
 def path(tmp_path_factory):
     folder = tmp_path_factory.mktemp("project")
     (folder / "grampus.yaml").write_text(
-        "project: tutorial\nformat: 2\nworkflows: [03_my-flow.py]\n"
+        "project: tutorial\nformat: 3\nworkflows: [03_my-flow.py]\n"
     )
     (folder / "03_my-flow.py").write_text(SOURCE)
     return folder / "03_my-flow.py"

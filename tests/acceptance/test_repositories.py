@@ -74,7 +74,7 @@ def test_a_repository_runs_as_it_is(tmp_path, index):
     }  # fmt: skip
     pyproject = PYPROJECT.replace("URL", index)
     files = {
-        "grampus.yaml": "project: shop\nformat: 2\nworkflows: [flows]",
+        "grampus.yaml": "project: shop\nformat: 3\nworkflows: [flows]",
         "pyproject.toml": pyproject, "backend.py": BACKEND, "src/shop/__init__.py": PACKAGE,
         "flows/reads.py": FLOW, "config": "company", "flows/config": "team", "sql/a.sql": "",
         "flows/helper.py": "import glob\ndef queries(): return glob.glob('sql/*')",

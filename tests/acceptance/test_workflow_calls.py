@@ -178,7 +178,7 @@ def test_an_imported_workflow_is_tried_deployed_and_rolled_back_with_its_caller(
 
     head = "from grampus import start, workflow\n"
     inner = head + "@workflow\ndef inner():\n    return {!r}\n"
-    (tmp_path / "grampus.yaml").write_text("project: calls\n")
+    (tmp_path / "grampus.yaml").write_text("project: calls\nformat: 3\nworkflows: [.]\n")
     (tmp_path / "inner_flow.py").write_text(inner.format("old"))
     (tmp_path / "outer_flow.py").write_text(
         f"{head}from inner_flow import inner\n"
@@ -353,7 +353,7 @@ def dynamic_habits():
 
 
 def test_habits_from_other_tools_fail_with_their_fix(client, tmp_path):
-    (tmp_path / "grampus.yaml").write_text("project: habits\nformat: 2\nworkflows: [.]\n")
+    (tmp_path / "grampus.yaml").write_text("project: habits\nformat: 3\nworkflows: [.]\n")
     (tmp_path / "habits.py").write_text(HABITS)
     flows = loaded(tmp_path / "habits.py")
     client.secrets.put("api_key", "a long secret")

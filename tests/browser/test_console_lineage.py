@@ -58,7 +58,7 @@ def ground(tmp_path_factory):
 def site(ground):
     project = ground.folder / "project"
     (project / "workflows").mkdir(parents=True)
-    (project / "grampus.yaml").write_text("project: shop\nformat: 2\nworkflows: [workflows]\n")
+    (project / "grampus.yaml").write_text("project: shop\nformat: 3\nworkflows: [workflows]\n")
     (project / "workflows/flows.py").write_text(FLOWS)
     git = ["git", "-C", project, "-c", "user.name=t", "-c", "user.email=t@example.org"]
     for command in (["init", "-qb", "main"], ["add", "."], ["commit", "-qm", "Train"]):

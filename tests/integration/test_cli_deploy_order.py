@@ -13,7 +13,7 @@ def deploy(request, tmp_path, monkeypatch, capsys, seconds, depth):
     own checkout, and returns the error, or ""."""
     (tmp_path / "origin").mkdir()
     monkeypatch.chdir(tmp_path / "origin")
-    Path("grampus.yaml").write_text("project: shop\n")
+    Path("grampus.yaml").write_text("project: shop\nformat: 3\nworkflows: [.]\n")
     for number, second in enumerate(seconds):
         monkeypatch.setenv("GIT_COMMITTER_DATE", f"2026-01-01T10:00:0{second}Z")
         Path("w.yaml").write_text(f"workflow: w\ntasks: {{a: {{shell: echo {number}}}}}\n")

@@ -15,7 +15,7 @@ from grampus.sdk.loading.load import load
 from grampus.sdk.tracing.strictness import tracing_with
 from tests.support.samples.dataset_folders import write
 
-PROJECT = b"project: %s\nformat: 2\nworkflows: [.]\n"
+PROJECT = b"project: %s\nformat: 3\nworkflows: [.]\n"
 CRAWL = b"""
 import os, sqlite3
 from pathlib import Path
@@ -112,7 +112,7 @@ def test_your_own_content_is_sent_with_a_warning(project):
 def test_a_datasets_folder_is_outside_data_for_a_graph(project, top, value, is_refused):
     flow = f"{top}\n@workflow\ndef crawl(): fetch({value})\n".encode()
     write(project, {"crawling.py": CRAWL + flow, "state/cursor": b"1", "states/all": b"1"})
-    with tracing_with("strict"):
+    with tracing_with(strict=True):
         if is_refused:
             with pytest.raises(InvalidInput, match="your local folder, not the dataset"):
                 sent(project)

@@ -261,6 +261,6 @@ def declare(name: str, body: str, dynamic: bool) -> str:
 
 
 def write_project(folder, text):
-    (folder / "grampus.yaml").write_text("project: p\nformat: 2\nworkflows: [program.py]\n")
+    (folder / "grampus.yaml").write_text("project: p\nformat: 3\nworkflows: [program.py]\n")
     (folder / "program.py").write_text(HEAD + text)
     return folder / "program.py"

@@ -13,9 +13,9 @@ from tests.support.differential.programs import HEAD
 FIRST_LINE = HEAD.count("\n") + 1
 
 
-def write(folder: Path, body: str, format_2: bool = True) -> Path:
-    if format_2:
-        (folder / "grampus.yaml").write_text("project: p\nformat: 2\nworkflows: [program.py]\n")
+def write(folder: Path, body: str, in_project: bool = True) -> Path:
+    if in_project:
+        (folder / "grampus.yaml").write_text("project: p\nformat: 3\nworkflows: [program.py]\n")
     path = folder / "program.py"
     path.write_text(HEAD + textwrap.indent(body, "    ") + "\n")
     return path

@@ -18,7 +18,7 @@ WITH_PROGRAMS = [
     "channels: [nvidia]\ndependencies: [bwa, conda-forge::proj]",
     "dependencies: [bioconda/linux-64::bwa, proj]",
 ]
-RELEASED_PROJECT = "project: p\nformat: 2\nworkflows: [.]\n"
+RELEASED_PROJECT = "project: p\nformat: 3\nworkflows: [.]\n"
 
 
 @pytest.fixture(autouse=True)

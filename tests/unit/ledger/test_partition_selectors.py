@@ -98,7 +98,7 @@ def test_an_output_in_a_key_becomes_a_dependency_also_without_a_loader():
 
 
 def test_a_written_partition_leaves_the_inherited_reads():
-    merged = override({"reads": {"s/a": "in", "t": "t"}}, {"writes": {"s/b": "out"}}, 0)
+    merged = override({"reads": {"s/a": "in", "t": "t"}}, {"writes": {"s/b": "in"}})
     assert merged["reads"] == {"t": "t"}
 
 

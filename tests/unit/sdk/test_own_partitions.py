@@ -1,4 +1,4 @@
-"""In format 3, each date must name its own partitions, or read `@latest`."""
+"""Each date must name its own partitions, or read `@latest`."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def reader(reads, schedule=DAILY, **fields):
         reads = {f"sales/{reads}".rstrip("/"): "in"}
     options = {"map": ["eu"]} if "item" in str(reads) else {}
     tasks = {"pick": {"shell": "true"}, "report": {"shell": "true", "reads": reads, **options}}
-    return document("week", tasks, schedule=schedule, **{"data_rules": 3, **fields})
+    return document("week", tasks, schedule=schedule, **fields)
 
 
 def read(each):
@@ -105,7 +105,6 @@ def lines_in(refusal):
         ({"shop": "in", "models/v1": "model"}, {}),
         ("", {"schedule": None}),
         ("", {"schedule": {"event": "files"}}),
-        ("", {"data_rules": None}),
         (MONTH, {"schedule": {"after": "elsewhere"}}),
     ],
 )
@@ -226,15 +225,14 @@ def test_servers_know_which_checks_need_jinja(name, default, expected):
 
 
 @pytest.mark.parametrize(
-    ("key", "rules", "fix"),
+    ("key", "fix"),
     [
-        ("sales", 3, "name them"),
-        ("sales@latest/day=1", 3, "remove one of the two"),
-        ("sales/day=1", None, "`format: 3`"),
+        ("sales", "name them"),
+        ("sales@latest/day=1", "remove one of the two"),
     ],
 )
-def test_dated_is_refused_where_it_means_nothing(key, rules, fix):
-    text = json.dumps(reader({key: {"folder": "in", "dated": True}}, data_rules=rules))
+def test_dated_is_refused_where_it_means_nothing(key, fix):
+    text = json.dumps(reader({key: {"folder": "in", "dated": True}}))
     (problem,) = read_yaml(text, "/w.yaml")[1]
     assert fix in problem.message
 
@@ -254,13 +252,13 @@ def count_day(day):
     return day
 
 
-@workflow(dynamic=True, data_rules=3)
+@workflow(dynamic=True)
 def calls():
     count_day("2026-03-01")
 
 
-def counting(reads, data_rules=3):
-    @workflow(data_rules=data_rules)
+def counting(reads):
+    @workflow
     def inner(day: str = template("{{ tick.date }}")):
         return count.options(reads=reads)()
 
@@ -282,7 +280,6 @@ def test_local_runs_apply_the_rule_if_they_have_a_tick(tmp_path, monkeypatch):
     cured = [counting(line)[1].local(tick="2026-03-02") for line in lines_in(str(caught.value))]
     assert [run.outputs["inner"] for run in cured] == [1, 2, 2]
     for flow, _ in (
-        counting(pattern, data_rules=None),
         counting({"sales/day={{ params.day }}": "in"}),
         counting({"models/v1": "in"}),
     ):
@@ -293,16 +290,15 @@ def test_local_runs_apply_the_rule_if_they_have_a_tick(tmp_path, monkeypatch):
         calls.local(tick="2026-03-02")
 
 
-@pytest.mark.parametrize("rules", [None, 3])
-def test_params_in_f_strings_are_templates_in_format_3(rules):
-    @workflow(data_rules=rules)
+def test_params_in_f_strings_are_templates():
+    @workflow
     def flow(day: date = "{{ tick.date }}", shop: str = "a", is_new: bool = True):
         count.options(reads={f"sales/year={day:%Y}/day={day}/{shop}/{shop:>3}/{is_new}": "in"})()
 
     *computing, reading = flow.trace().workflow.tasks
     (name,) = reading.reads["sales"].partitions
     plain = "year={{ params.day | strftime('%Y') }}/day={{ params.day }}/{{ params.shop }}/{{ tasks"
-    assert (name.startswith(plain), len(computing)) == ((True, 2) if rules else (False, 5))
+    assert (name.startswith(plain), len(computing)) == (True, 2)
 
 
 def test_the_cures_for_a_computed_name_show_no_added_task(tmp_path, monkeypatch):
@@ -310,7 +306,7 @@ def test_the_cures_for_a_computed_name_show_no_added_task(tmp_path, monkeypatch)
     write_files(tmp_path, {"in/day=2026-03-01/rows": ""})
 
     def run(entry):
-        @workflow(data_rules=3)
+        @workflow
         def flow(day: date = "{{ tick.date }}"):
             count.options(reads={f"sales/day={day - timedelta(1)}": entry})()
 
@@ -327,95 +323,18 @@ def test_the_cures_for_a_computed_name_show_no_added_task(tmp_path, monkeypatch)
 def validate(tmp_path, monkeypatch, capsys):
     grampus = caller(tmp_path, monkeypatch, capsys)
 
-    def run(format, documents, *options):
+    def run(documents, *options):
         files = {f"shop/flows/{x['workflow']}.yaml": json.dumps(x) for x in documents}
-        project = f"project: shop\nformat: {format}\nworkflows: [flows]"
+        project = "project: shop\nformat: 3\nworkflows: [flows]"
         write_files(tmp_path, files | {"shop/grampus.yaml": project})
         return grampus("workflow", "validate", str(tmp_path / "shop"), *options)
 
     return run
 
 
-def test_validate_refuses_in_format_3(validate):
-    documents = [writer(), reader(PATTERN, data_rules=None)]
-    assert validate(2, documents)[0] == 0
+def test_validate_refuses(validate):
+    documents = [writer(), reader(PATTERN)]
     for options in ((), ("--format", "3")):
-        code, _, err = validate(3, documents, *options)
+        code, _, err = validate(documents, *options)
         assert code == 2
         assert "week.yaml:1: tasks.report.reads: report reads sales/day=" in err
-
-
-@pytest.mark.parametrize("format", [1, 2])
-def test_validate_lists_what_format_3_would_change(validate, format):
-    load = writer()
-    load["tasks"] |= {
-        "save": {"shell": "true", "writes": {"shop": "out"}},
-        "check": {"shell": "true", "reads": {"sales@latest": "in", "shop": "shop"}},
-        "later": {"shell": "true", "after": "a", "reads": {"sales@latest": "in"}},
-    }
-    reads = {f"sales/{PATTERN}": "in", "shop": "shop", "other": "other", "fx@latest": "fx"}
-    week = reader(reads, {"after": "load"}, data_rules=None)
-    by_hand = reader("", None, data_rules=None) | {"workflow": "by_hand"}
-    plain = reader(DAY, data_rules=None) | {"workflow": "plain"}
-    documents = [load, week, by_hand, plain]
-    code, out, _ = validate(format, documents, "--format", "3", "-o", "json")
-    changes = {row["name"]: row["changes"] for row in json.loads(out)}
-    assert {name: [x.partition(", but")[0] for x in each] for name, each in changes.items()} == {
-        "load": [
-            "check reads sales@latest, and would wait for a, which writes it",
-            "a run by hand would no longer reload a date of sales, shop: to correct one, pass"
-            " --tick",
-        ],
-        "week": [
-            f"would be refused: report reads sales/{PATTERN}",
-            "would be refused, if other is partitioned: report reads all of other",
-            "report would get the newest state of sales, including what later dates have written",
-            "report would get the newest state of other, if that is partitioned, including what"
-            " later dates have written",
-        ],
-        "by_hand": ["would be refused in runs with a date: report reads all of sales"],
-        "plain": [],
-    }
-    code, out, _ = validate(format, documents, "--format", "3")
-    assert code == 0
-    assert f"week, 2 tasks, would change in format 3:\n  {changes['week'][0]}\n" in out
-    assert "plain, 2 tasks, is valid" in out
-
-
-def test_the_preview_accepts_cures_that_format_2_refuses(validate):
-    cured = reader({"sales/day={{ item }}": {"folder": "in", "dated": True}}, data_rules=None)
-    assert validate(2, [cured])[0] == 2
-    assert validate(2, [cured], "--format", "3")[0] == 0
-
-
-TEMPLATES = """
-import random
-from grampus import task, template, workflow
-
-@task
-def fetch(region, day, seed=0, text="", hour=template("{{ tick.hour }}")): ...
-
-@workflow
-def inner(day: str = ""):
-    fetch("eu", day, hour=0)
-    fetch.options(name="pair")(("eu", template("{{ tick.day }}")), day, hour=0)
-
-@workflow
-def outer():
-    fetch.map(["eu"], [template("{{ tick.date }}")], random.random(), "{{ braces }}")
-    inner(day=template("{{ tick.date }}"))
-"""
-
-
-def test_the_preview_names_the_templates_that_would_be_filled_in(validate, tmp_path):
-    write_files(tmp_path, {"shop/flows/fetching.py": TEMPLATES})
-    code, out, err = validate(2, [], "--format", "3", "-o", "json")
-    assert code == 0, err
-    assert {row["name"]: row["changes"] for row in json.loads(out)} == {
-        "inner": ["pair would get `region` with its template() filled in"],
-        "outer": [
-            "fetch would get `day` with its template() filled in",
-            "fetch would get `hour` with its template() filled in",
-            "inner would get `day` with its template() filled in",
-        ],
-    }

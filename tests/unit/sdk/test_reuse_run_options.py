@@ -44,7 +44,9 @@ def as_yaml(value):
 def test_the_narrowest_setting_wins_and_only_python_steps_get_it(tmp_path, form):
     for project, workflow, own in product([None, "run"], *[[None, False, "run"]] * 2):
         (folder := tmp_path / f"{project}{workflow}{own}").mkdir()
-        (folder / "grampus.yaml").write_text(f"project: p\nreuse: {as_yaml(project)}\n")
+        (folder / "grampus.yaml").write_text(
+            f"project: p\nformat: 3\nworkflows: [.]\nreuse: {as_yaml(project)}\n"
+        )
         if form == "yaml":
             step = f"step: {{python: 'os:getpid', reuse: {as_yaml(own)}}}"
             text = f"workflow: w\nreuse: {as_yaml(workflow)}\ntasks: {{{step}, b: {{shell: ls}}}}"
@@ -73,7 +75,9 @@ def test_a_task_that_may_need_its_own_process_is_no_error(tmp_path, fields):
 def test_other_values_are_refused_for_workflows_and_projects(tmp_path, value):
     with pytest.raises(InvalidInput, match="run or false"):
         loaded(tmp_path, PYTHON.format(own=None, workflow=value, dynamic=False, more=""))
-    (tmp_path / "grampus.yaml").write_text(f"project: p\nreuse: {as_yaml(value)}\n")
+    (tmp_path / "grampus.yaml").write_text(
+        f"project: p\nformat: 3\nworkflows: [.]\nreuse: {as_yaml(value)}\n"
+    )
     with pytest.raises(InvalidInput, match="run or false"):
         read_project_file(tmp_path)
 

@@ -3,7 +3,6 @@
 import pytest
 
 from grampus import InvalidInput, approve, task, workflow
-from grampus.domain.required_version import required_apply_version
 from grampus.errors import UsageError
 from grampus.sdk.loading.yaml.dump import dump
 from grampus.sdk.loading.yaml.file import read_yaml
@@ -28,7 +27,7 @@ def test_a_file_and_a_function_declare_the_same_and_a_dump_reads_back():
         who = ["anna", "group:/x"]
         approve("Go?", fields=fields, who=who, second=True, expires="8h", to="team", name="ok")
 
-    assert (problems, required_apply_version(found)) == ([], 8)
+    assert problems == []
     assert w.trace().workflow.tasks == found.tasks[:1]
     assert read_yaml(dump(found), "w.yaml")[0][0].workflow == found
 

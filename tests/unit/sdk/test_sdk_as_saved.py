@@ -63,6 +63,8 @@ def wrong(text: str) -> list[str]:
 def test_each_way_to_save_a_file_gives_the_same_workflow(
     tmp_path: Path, end: str, name: str, text: str, encodings: list[str]
 ) -> None:
+    if "coding:" in text and end == "\r":
+        pytest.skip("Python's tokenizer finds no `coding` without a line feed")
     for encoding in encodings:
         path = tmp_path / name
         path.write_bytes(text.replace("\n", end).encode(encoding))

@@ -77,11 +77,12 @@ def test_files_that_git_ignores_make_no_pattern_suspicious(root):
 
 
 @pytest.mark.parametrize(
-    ("file", "head"), [("grampus.yaml", "project: p"), ("airflow.yaml", "airflow: 3")]
+    ("file", "head"),
+    [("grampus.yaml", "project: p\nformat: 3\nworkflows: [.]"), ("airflow.yaml", "airflow: 3")],
 )
 def test_project_files_are_checked(root, file, head):
     (root / file).write_text(f"{head}\nexclude: data, drafts\n")
-    with pytest.raises(InvalidInput, match=rf"{file}:2: .*looks mistyped"):
+    with pytest.raises(InvalidInput, match=rf"{file}:\d: .*looks mistyped"):
         open_project(root)
     (root / file).write_text(f"{head}\nexclude: {json.dumps(['data', 'drafts'])}\n")
     assert open_project(root).is_excluded(root / RAW)

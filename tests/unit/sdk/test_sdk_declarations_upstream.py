@@ -116,8 +116,8 @@ CONDITIONS: list[tuple[Any, str]] = [
 
 
 def test_comparisons_become_expressions() -> None:
-    def w(day: str) -> None:
-        rows = count()
+    def w(day: bool) -> None:
+        rows = shell("true", name="count")
         for make, _ in CONDITIONS:
             sleep(1, when=make(rows, day))
 

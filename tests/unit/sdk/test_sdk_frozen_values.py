@@ -155,10 +155,10 @@ def test_a_progress_bar_may_give_its_lock_a_random_name(publish):
 
 
 def test_only_strict_refuses_even_in_a_project(publish, tmp_path):
-    (tmp_path / "project/grampus.yaml").write_text("project: shop\nformat: 2\nworkflows: [.]\n")
+    (tmp_path / "project/grampus.yaml").write_text("project: shop\nformat: 3\nworkflows: [.]\n")
     source = "def fetch(): return OUT.read_text()\n@workflow\ndef flow(): use(fetch())"
     assert publish(source)
-    with tracing_with("strict"):
+    with tracing_with(strict=True):
         with pytest.raises(InvalidInput, match=r"daily.py:8: .*read .*outside.*@task.*at_publish"):
             publish(source)
         assert not publish(f"@task\n{source}")

@@ -18,21 +18,20 @@ FLOW = "workflow: w\ntasks: {a: {shell: date}}\n"
 
 
 @pytest.mark.parametrize("has_git", [True, False])
-@pytest.mark.parametrize("command", ["submit", "format 1", "format 2", "file", "folder"])
+@pytest.mark.parametrize("command", ["submit", "deploy", "file", "folder"])
 def test_one_rule(tmp_path: Path, command: str, has_git: bool) -> None:
     names = "kept private ignored a.csv sub/b.csv a.tsv sub/b.tsv env/conda-meta/history env/x"
     files = {f"conf/{name}": "" for name in names.split()}
     files |= {".grampusignore": "private", ".gitignore": "ignored"}
-    files["w.yaml"] = FLOW if command == "format 2" else f"{FLOW}include: [conf]"
+    files["w.yaml"] = FLOW if command == "deploy" else f"{FLOW}include: [conf]"
     is_project = command not in ("file", "folder")
     if is_project:
         files["grampus.yaml"] = "project: p\nexclude: [conf/**/*.csv, conf/*.tsv]\n"
-    if command == "format 2":
-        files["grampus.yaml"] += "format: 2\nworkflows: [w.yaml]"
+        files["grampus.yaml"] += "format: 3\nworkflows: [w.yaml]"
     write_files(tmp_path, files)
     if has_git:
         commit_all(tmp_path)
-    expected = {"kept"} if command == "format 1" else {"kept", "sub/b.tsv"}
+    expected = {"kept", "sub/b.tsv"}
     if command == "submit":
         sent = list(select(tmp_path, [], []).sizes)
     elif is_project:

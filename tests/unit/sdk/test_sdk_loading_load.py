@@ -375,7 +375,7 @@ def test_a_file_below_a_file_is_not_there(folder: Path) -> None:
 def test_each_nested_task_gets_one_error(tmp_path) -> None:
     (tmp_path / "nested.py").write_text(
         "from grampus import task, workflow\n@workflow\ndef nested():\n"
-        "    @task\n    def a(): pass\n    @task\n    def b(): pass\n    a()\n    b()\n"
+        "    @task\n    def a(): b\n    @task\n    def b(): a\n    a()\n    b()\n"
     )
     with pytest.raises(InvalidInput) as refused:
         load(tmp_path / "nested.py")

@@ -1,4 +1,4 @@
-"""Projects in format 2, the warnings outside of it, and the files that `init` writes."""
+"""What a project sends and refuses, and the files that `init` writes."""
 
 from __future__ import annotations
 
@@ -16,19 +16,16 @@ import yaml
 from uv import find_uv_bin
 
 from grampus.cli.project.template import project_files
-from grampus.domain.required_version import required_apply_version
 from grampus.errors import InvalidInput
-from grampus.sdk.deploying.format_preview import preview_format_2
 from grampus.sdk.deploying.reading import load_project, open_project
 from grampus.sdk.loading.load import load
 from grampus.sdk.loading.missing_code import files_of
-from grampus.sdk.loading.yaml.dump import dump
 from grampus.sdk.loading.yaml.schema import workflow_schema
 from tests.support.samples.checkouts import git, write_files
 from tests.support.samples.wheels import make_wheel
 
 FILES = {
-    "grampus.yaml": "project: p\nworkflows: [flows]\nformat: 2",
+    "grampus.yaml": "project: p\nworkflows: [flows]\nformat: 3",
     "flows/plain.yaml": "workflow: plain\ntasks: {a: {python: 'jobs:run'}}",
     "flows/jobs.py": "def run(): pass",
     "team.py": "from grampus import shell, workflow\ndaily = workflow(schedule='0 6 * * *')\n"
@@ -48,37 +45,26 @@ BODY = "def orders(): team.shell('true', name='a')\n"
         f"{BODY}made = [{{'a': team.make}}['a'](orders)]",
     ],
 )
-def test_workflows_are_found_by_importing_or_named_in_a_warning(tmp_path: Path, text: str) -> None:
+def test_workflows_are_found_by_importing(tmp_path: Path, text: str) -> None:
     files = FILES | {"flows/eu/sales.py": f"import team\n{text}"}
     write_files(tmp_path, files)
-    orders, plain = load_project(open_project(tmp_path))
+    orders, _ = load_project(open_project(tmp_path))
     assert orders.workflow.name == "orders"
     assert set(files_of(orders.bundle)) == set(files)
-    assert required_apply_version(plain.workflow) == 9
     assert load(tmp_path / "flows/eu")[0].workflow == orders.workflow
-
-    write_files(tmp_path, {"grampus.yaml": "project: p", "uv.lock": ""})
-    (plain,) = load_project(project := open_project(tmp_path))
-    unread, left = (note.message for note in project.notes)
-    assert "flows/eu/sales.py" in unread
-    assert "conf/db.ini" in left
-    assert "uv.lock" in str(plain.notes)
-    assert all("`format: 2`" in note.message for note in (*project.notes, *plain.notes))
 
 
 @pytest.mark.parametrize(
     ("name", "text", "error"),
     [
-        ("grampus.yaml", "project: p\nformat: 2", "needs the folders"),
+        ("grampus.yaml", "project: p\nformat: 3", "needs the folders"),
         ("grampus.yaml", "project: p\nformat: 4", "not a known format"),
         ("flows/helper.py", "import no_such_module", "cannot be imported.*inside the task"),
-        ("grampus.yaml", "project: p\nparts: [conf]", "needs the line `format: 2`"),
         ("grampus.yaml", FILES["grampus.yaml"] + "\nparts: [taems/*]", "matches no folder"),
-        ("grampus.yaml", "project: p\nscratch: [logs]", "needs the line `format: 2`"),
         ("grampus.yaml", FILES["grampus.yaml"] + "\nscratch: [../logs]", "outside of the project"),
         (
             "grampus.yaml",
-            "{project: p, format: 2, workflows: flows, scratch: logs, exclude: grampus.yaml}",
+            "{project: p, format: 3, workflows: flows, scratch: logs, exclude: grampus.yaml}",
             "needs grampus.yaml on the workers",
         ),
         ("model.bin", "version https://git-lfs.github.com/spec/v1", "LFS pointer"),
@@ -236,15 +222,6 @@ def test_a_project_that_is_too_large_is_refused_with_its_largest_folders(tmp_pat
         load_project(open_project(tmp_path))
 
 
-def test_the_preview_of_format_2_lists_what_would_change(tmp_path: Path) -> None:
-    files = {"flows/s.yaml": "workflow: s\ntasks: {a: {shell: cat a.csv}}", "flows/a.csv": ""}
-    write_files(tmp_path, FILES | files | {"grampus.yaml": "project: p"})
-    notes = str(preview_format_2(open_project(tmp_path))[1])
-    assert "tasks of s would find a.csv at flows/a.csv" in notes
-    assert "conf/db.ini would be sent" in notes
-    assert "a.csv would be sent" not in notes
-
-
 def test_a_local_run_warns_about_files_that_stay_behind(tmp_path: Path) -> None:
     body = "Path('c.csv').write_text(''); [Path(f'{x}.csv').read_text() for x in 'abc']"
     text = flow("", "include=['b.csv']").replace("pass", body) + "w.local()"
@@ -310,40 +287,6 @@ def test_the_paths_of_a_command_follow_cd(tmp_path: Path, command: str, unsent: 
     write_files(tmp_path, FILES | files)
     (loaded,) = load_project(open_project(tmp_path))
     assert re.findall(r"(\S+) isn't sent", "\n".join(map(str, loaded.notes))) == unsent
-
-
-RULES_FILES = {
-    "flows/plain.yaml": "workflow: plain\n%stasks: {a: {shell: 'true'}}\n"
-    "---\nservice: web\nshell: 'true'",
-    "flows/calls.py": "from grampus import shell, task, workflow\n"
-    "@task\ndef step(): pass\n"
-    "@workflow(%s)\ndef inner(): step()\n"
-    "@workflow(dynamic=True, %s)\ndef outer(): inner()\n",
-}
-
-
-@pytest.mark.parametrize(
-    ("project", "sets_field", "expected"),
-    [(3, False, 3), (3, True, 3), (2, False, 0), (2, True, 3), (None, False, 0), (None, True, 3)],
-)
-def test_the_data_rules_come_from_the_project_or_the_workflow(
-    tmp_path: Path, project: int | None, sets_field: bool, expected: int
-) -> None:
-    in_yaml, in_python = ("data_rules: 3\n", "data_rules=3") if sets_field else ("", "")
-    plain, code = RULES_FILES
-    files = {plain: RULES_FILES[plain] % in_yaml, code: RULES_FILES[code] % (in_python, in_python)}
-    if project:
-        files["grampus.yaml"] = f"project: p\nworkflows: [flows]\nformat: {project}"
-    write_files(tmp_path, files)
-    found = {x.workflow.name: x for name in RULES_FILES for x in load(tmp_path / name)}
-    assert found.pop("web").workflow.data_rules == 0
-    assert {name: each.workflow.data_rules for name, each in found.items()} == dict.fromkeys(
-        ("plain", "inner", "outer"), expected
-    )
-    workflow = found["plain"].workflow
-    assert (b"data_rules" in workflow.content()) == bool(expected)
-    assert ("data_rules: 3" in dump(workflow)) == bool(expected)
-    assert ("grampus.yaml" in files_of(found["plain"].bundle)) == bool(project)
 
 
 @pytest.mark.parametrize("value", ["0", "2", "true", "'3'", "3.0"])

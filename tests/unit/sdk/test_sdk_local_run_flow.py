@@ -30,7 +30,7 @@ def step(name: str, *, fails: bool = False, gives: Any = None) -> Any:
 @workflow
 def release(rows: int = 5, broken: bool = False):
     found = step.options(name="find")("find", gives={"rows": rows})
-    new = step.options(name="train", when=found.rows > 10)("train", gives="new")
+    new = step.options(name="train", when=found["rows"] > 10)("train", gives="new")
     old = step.options(name="reuse", optional=True)("reuse", fails=broken, gives="old")
     step.options(name="publish")(either(new, old))
     step.options(name="tell", after=ended(new))("tell", gives=state(new))
@@ -122,9 +122,8 @@ def unreadable() -> Any:
     return object()
 
 
-def test_a_condition_cannot_look_into_any_object() -> None:
-    with pytest.raises(TaskFailure, match="only Python tasks can look into this object"):
-        pickled.local()
+def test_a_condition_compares_any_objects() -> None:
+    assert pickled.local().states["use"] == TaskState.SKIPPED
 
 
 @workflow

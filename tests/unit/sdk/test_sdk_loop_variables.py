@@ -37,7 +37,7 @@ def loop(body, values="('eu', 'us')"):
 @pytest.fixture
 def write(tmp_path):
     def write(text):
-        (tmp_path / "grampus.yaml").write_text("project: shop")
+        (tmp_path / "grampus.yaml").write_text("project: shop\nformat: 3\nworkflows: [.]\n")
         (tmp_path / "looped.py").write_text(HEAD + text)
         return tmp_path / "looped.py"
 

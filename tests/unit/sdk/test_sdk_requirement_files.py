@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from grampus.domain.required_version import required_apply_version
+from grampus.domain.worker_task import needed_definitions
 from grampus.errors import InvalidInput
 from grampus.sdk.loading.load import load, to_yaml
 from grampus.sdk.tracing.requirement_files import read_requirements
@@ -109,7 +110,7 @@ def test_options_keep_their_order_and_then_need_a_worker_that_keeps_it() -> None
     for options in (own, formats):
         workflow = loaded(str(["tool", *options])).workflow
         assert workflow.tasks[0].requires == (*options, "tool")
-        assert required_apply_version(workflow) == 8
+        assert needed_definitions(workflow.tasks[0]) == 8
         Path("again.yaml").write_text(to_yaml(workflow))
         assert load(Path("again.yaml"))[0].workflow == workflow
     assert required_apply_version(loaded(str([*own[::-1], "tool"])).workflow) == 4

@@ -5,14 +5,12 @@ from pathlib import Path
 import pytest
 
 from grampus.domain.graph import references_of
-from grampus.domain.required_version import required_apply_version
 from grampus.domain.worker_task import needed_definitions
 from grampus.errors import InvalidInput
 from grampus.sdk.loading.declaring import may_declare_workflow
 from grampus.sdk.loading.load import to_yaml
 from grampus.sdk.loading.yaml.file import read_yaml
 from grampus.sdk.local import run_local
-from grampus.sdk.tracing.strictness import tracing_with
 from grampus.tasks.failure import TaskFailure
 from tests.support.differential.programs import IDIOMS, REFUSALS, generated
 from tests.support.differential.running import FIRST_LINE, imported, plain_results, shown, write
@@ -26,8 +24,8 @@ def assert_same(path: Path) -> None:
         assert shown(run.outputs) == expected
 
 
-def trace(folder: Path, body: str, format_2: bool = False):
-    with imported(write(folder, body, format_2)) as module:
+def trace(folder: Path, body: str, in_project: bool = False):
+    with imported(write(folder, body, in_project)) as module:
         code = module.flow.__wrapped__.__code__
         traced = module.flow.trace()
         assert module.flow.__wrapped__.__code__ is code
@@ -40,13 +38,7 @@ def mentions(problems, text: str) -> bool:
 
 @pytest.mark.parametrize("body", IDIOMS)
 def test_idioms(tmp_path: Path, body: str) -> None:
-    assert_same(write(tmp_path, body))
-
-
-@pytest.mark.parametrize("body", IDIOMS)
-def test_outside_format_2_an_idiom_matches_or_warns(tmp_path: Path, body: str) -> None:
-    if not mentions(trace(tmp_path, body).notes, ""):
-        assert_same(tmp_path / "program.py")
+    assert_same(write(tmp_path, body, in_project=False))
 
 
 @pytest.mark.rotates("seed", always=range(10))
@@ -55,14 +47,9 @@ def test_generated_programs(tmp_path: Path, seed: int) -> None:
     assert_same(write(tmp_path, generated(seed)))
 
 
-@pytest.mark.parametrize(("body", "advice", "fixed", "only_warns"), REFUSALS)
-def test_refusals(tmp_path: Path, body: str, advice: str, fixed, only_warns: bool) -> None:
-    lenient = trace(tmp_path, body)
-    assert mentions(lenient.notes if only_warns else lenient.problems, advice)
-    assert bool(lenient.problems) != only_warns
-    with tracing_with("strict"):
-        assert mentions(trace(tmp_path, body).problems, advice)
-    assert mentions(trace(tmp_path, body, format_2=True).problems, advice)
+@pytest.mark.parametrize(("body", "advice", "fixed"), REFUSALS)
+def test_refusals(tmp_path: Path, body: str, advice: str, fixed) -> None:
+    assert mentions(trace(tmp_path, body).problems, advice)
     if fixed:
         assert_same(write(tmp_path, fixed))
 
@@ -102,7 +89,6 @@ def test_expressions_keep_their_references_and_wait_for_new_workers(tmp_path: Pa
     _, make, show = workflow.tasks
     assert (references_of(show).params, show.after) == (("day", "dry", "s"), ("make",))
     assert (needed_definitions(make), needed_definitions(show)) == (0, 9)
-    assert required_apply_version(workflow) == 9
     (again,), problems = read_yaml(to_yaml(workflow), "flow.yaml")
     assert (again.workflow, problems) == (workflow, [])
 
@@ -182,7 +168,7 @@ def test_a_value_with_two_names_isnt_updated(tmp_path: Path, target, first, symb
         "@task\ndef make(x): return or_100(x) + 1\nshow(make.map(rows))",
     ],
 )
-def test_idioms_of_format_2(tmp_path: Path, body: str) -> None:
+def test_more_idioms(tmp_path: Path, body: str) -> None:
     assert_same(write(tmp_path, body))
 
 
@@ -190,7 +176,7 @@ def test_idioms_of_format_2(tmp_path: Path, body: str) -> None:
     "test", ["make(1) > n", "mode == Mode.A", "make_date(day) > day", "~dry & (s == 'a')"]
 )
 def test_ordinary_conditions_add_no_task(tmp_path: Path, test: str) -> None:
-    traced = trace(tmp_path, f"show.options(when={test})(1)", format_2=True)
+    traced = trace(tmp_path, f"show.options(when={test})(1)", in_project=True)
     assert not traced.problems
     assert "show_when" not in traced.functions
 
@@ -206,7 +192,7 @@ def test_ordinary_conditions_add_no_task(tmp_path: Path, test: str) -> None:
     ],
 )
 def test_inner_tasks_that_workers_cant_rebuild(tmp_path: Path, body: str, advice: str) -> None:
-    (problem,) = trace(tmp_path, f"{body}\ninner()", format_2=True).problems
+    (problem,) = trace(tmp_path, f"{body}\ninner()", in_project=True).problems
     assert mentions([problem], advice)
 
 
@@ -214,8 +200,8 @@ def test_inner_tasks_that_workers_cant_rebuild(tmp_path: Path, body: str, advice
     "value", ["__file__", "[Path(__file__)]", "Path(__file__).parent / s", "f'{__file__}.{n}'"]
 )
 def test_a_path_into_the_checkout_gets_a_warning(tmp_path: Path, value: str) -> None:
-    assert mentions(trace(tmp_path, f"show({value})", format_2=True).notes, "your checkout")
-    assert not trace(tmp_path, f"show('{tmp_path}2/a', 'program.py')", format_2=True).notes
+    assert mentions(trace(tmp_path, f"show({value})", in_project=True).notes, "your checkout")
+    assert not trace(tmp_path, f"show('{tmp_path}2/a', 'program.py')", in_project=True).notes
 
 
 def test_a_default_in_the_checkout_gets_a_warning(tmp_path: Path) -> None:
@@ -234,5 +220,5 @@ def test_an_async_workflow_is_found_in_a_folder(tmp_path: Path) -> None:
 
 def test_branches_exclude_each_other_when_python_evaluates_them(tmp_path: Path) -> None:
     branches = "[make.options(when=kind == each)(1) for each in 'ab']"
-    (problem,) = trace(tmp_path, f"kind = make(s); show({branches})", format_2=True).problems
+    (problem,) = trace(tmp_path, f"kind = make(s); show({branches})", in_project=True).problems
     assert mentions([problem], "either")

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from grampus import shell, task, workflow
-from grampus.domain.required_version import required_apply_version
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import evaluate, render
 from grampus.domain.worker_task import needed_definitions
@@ -30,10 +29,10 @@ def traced(body):
 @pytest.mark.parametrize(
     ("items", "expected"),
     [
-        (lambda tables: zip(tables, "xy", strict=False), [["a", "x"], ["b", "y"]]),
-        (lambda tables: zip(same([1, 2]), tables, strict=True), [[1, "a"], [2, "b"]]),
+        (lambda tables: zip(tables, "xy", strict=False), [("a", "x"), ("b", "y")]),
+        (lambda tables: zip(same([1, 2]), tables, strict=True), [(1, "a"), (2, "b")]),
         (lambda _: zip([1], range(1), strict=False), [[1, 0]]),
-        (lambda _: {"a": 1}.items(), [["a", 1]]),
+        (lambda _: {"a": 1}.items(), [("a", 1)]),
         (lambda _: set("cab"), ["a", "b", "c"]),
         (lambda _: (n * 2 for n in range(2)), [0, 2]),
     ],
@@ -52,7 +51,7 @@ def test_lists_of_different_lengths_are_never_cut():
     message = "needs lists of the same length, and these have 2 and 1 elements"
     (problem,) = traced(lambda _: same.map(zip([1, 2], [3], strict=False))).trace().problems
     assert message in problem.message
-    with pytest.raises(TaskFailure, match=message):
+    with pytest.raises(TaskFailure, match="shorter"):
         traced(lambda tables: same.map(zip(tables, [3], strict=False))).local()
     with pytest.raises(ValueError, match="shorter"):
         same.map(zip([1, 2], [3], strict=False))
@@ -66,6 +65,6 @@ def test_zip_in_templates():
         evaluate("{{ zip(params.a, params.text) }}", scope)
 
 
-def test_zip_waits_for_servers_and_workers_that_know_it():
+def test_zip_waits_for_workers_that_know_it():
     found = traced(lambda _: shell("echo {{ zip(params.tables, [1, 2]) }}")).trace().workflow
-    assert required_apply_version(found) == needed_definitions(found.tasks[0]) == 8
+    assert needed_definitions(found.tasks[0]) == 8

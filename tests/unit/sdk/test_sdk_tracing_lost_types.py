@@ -1,4 +1,4 @@
-"""Outside format 2, a run warns exactly if an argument arrives with another type."""
+"""Arguments arrive with their types, or the run warns."""
 
 import collections
 
@@ -23,7 +23,6 @@ def flow(day: date = date(2026, 1, 2), days: list[date] = [date(2026, 1, 3)]):
 """
 
 
-@pytest.mark.filterwarnings("ignore::UserWarning")
 @pytest.mark.parametrize(
     ("hint", "call"),
     [
@@ -41,13 +40,13 @@ def flow(day: date = date(2026, 1, 2), days: list[date] = [date(2026, 1, 3)]):
         (": tuple[int, date]", "show((1, day))"),
     ],
 )
-def test_a_warning_means_a_changed_type(tmp_path, hint, call):
+def test_an_argument_keeps_its_type(tmp_path, hint, call):
     (path := tmp_path / "program.py").write_text(PROGRAM % (hint, f"return {call}"))
     with imported(path, "tests.support.differential.plain_grampus") as module:
         expected = module.flow()
     with imported(path) as module:
         run = module.flow.local()
-    assert bool(run.warnings) == (run.outputs["show"] != expected), run.warnings
+    assert (run.outputs["show"], run.warnings) == (expected, [])
 
 
 @pytest.mark.parametrize(
@@ -90,9 +89,7 @@ def flow():
 """
 
 
-def run_with_arrays(tmp_path, call, hint="", is_exact=True):
-    if is_exact:
-        (tmp_path / "grampus.yaml").write_text("project: a\nformat: 2\nworkflows: [.]\n")
+def run_with_arrays(tmp_path, call, hint=""):
     (path := tmp_path / "arrays.py").write_text(ARRAYS.format(call=call, hint=hint))
     with imported(path) as module:
         run = module.flow.local()
@@ -128,20 +125,19 @@ def test_a_value_of_a_library_keeps_its_type(tmp_path, value, call):
 
 
 @pytest.mark.parametrize(
-    ("call", "hint", "is_exact", "expected", "warns"),
+    ("call", "hint", "expected", "warns"),
     [
-        ("show(two() * np.arange(2))", "", False, "array([0, 2])", False),
-        ("show(np.arange(2))", ": np.ndarray", False, "array([0, 1])", False),
-        ("show(np.arange(2))", ": list[int]", True, "[0, 1]", False),
-        ("show(np.arange(2))", "", False, "[0, 1]", True),
-        ("show(np.ma.array([0, 1]))", "", True, "[0, 1]", True),
-        ("show(np.int64(1))", "", True, "1", False),
+        ("show(two() * np.arange(2))", "", "array([0, 2])", False),
+        ("show(np.arange(2))", ": np.ndarray", "array([0, 1])", False),
+        ("show(np.arange(2))", ": list[int]", "[0, 1]", False),
+        ("show(np.ma.array([0, 1]))", "", "[0, 1]", True),
+        ("show(np.int64(1))", "", "1", False),
     ],
 )
 def test_an_array_becomes_a_list_only_on_request_or_with_a_warning(
-    tmp_path, call, hint, is_exact, expected, warns
+    tmp_path, call, hint, expected, warns
 ):
-    found, warnings = run_with_arrays(tmp_path, call, hint, is_exact)
+    found, warnings = run_with_arrays(tmp_path, call, hint)
     assert (found, ".tolist()" in warnings) == (expected, warns)
 
 

@@ -18,7 +18,6 @@ from grampus import sleep, workflow
 from grampus.domain.workflow import Param, Schema
 from grampus.errors import InvalidInput
 from grampus.sdk.loading.definition import check_params
-from grampus.sdk.loading.load import load
 from grampus.sdk.tracing.param_types import schema_of
 
 if TYPE_CHECKING:
@@ -128,7 +127,7 @@ class Limits(BaseModel):
     rows: PositiveInt = 10
 
 
-def test_constraints_that_nothing_checks_get_a_warning() -> None:
+def test_constraints_that_nothing_checks_are_refused() -> None:
     @workflow
     def flow(
         rows: Annotated[int, Field(ge=0, le=1000)],
@@ -140,22 +139,8 @@ def test_constraints_that_nothing_checks_get_a_warning() -> None:
         sleep(1)
 
     found = flow.trace()
-    assert found.problems == ()
-    assert [note.field for note in found.notes] == ["params.rows", "params.ids", "params.code"]
-    assert "pydantic model" in found.notes[0].message
-
-
-@pytest.mark.parametrize("dynamic", [False, True])
-def test_a_new_project_refuses_such_constraints(tmp_path: Path, dynamic: bool) -> None:
-    (tmp_path / "grampus.yaml").write_text("project: shop\nworkflows: [limited.py]\nchecks: 2\n")
-    (tmp_path / "limited.py").write_text(
-        "from pydantic import PositiveInt\n"
-        "from grampus import sleep, workflow\n"
-        f"@workflow(dynamic={dynamic})\n"
-        "def limited(rows: PositiveInt = 10): sleep(1)\n"
-    )
-    with pytest.raises(InvalidInput, match="only the type of `rows` is checked"):
-        load(tmp_path / "limited.py")
+    assert [each.field for each in found.problems] == ["params.rows", "params.ids", "params.code"]
+    assert "pydantic model" in found.problems[0].message
 
 
 def test_without_an_annotation_the_default_says_the_type() -> None:

@@ -10,6 +10,7 @@ import pytest
 
 import grampus
 from grampus import cron, every, http, shell, sleep, sql, workflow
+from grampus.domain.graph import references_of
 from grampus.domain.workflow import Http, Param, Python, Schedule, Shell, Sleep, Sql
 from grampus.domain.workflow import Retry as ModelRetry
 from grampus.errors import UsageError
@@ -38,13 +39,10 @@ def test_fields_of_references_and_deep_values_pass() -> None:
         out: Any = load("a")
         load("b", more={"deep": (out.rows[0]["a b"], [conf['é"']])}, items=out.items)
 
-    action = traced(flow).tasks[1].action
-    assert isinstance(action, Python)
-    assert action.args == {
-        "source": "b",
-        "more": {"deep": ['{{ tasks.load.output.rows[0]["a b"] }}', ['{{ params.conf["é\\""] }}']]},
-        "items": "{{ tasks.load.output.items }}",
-    }
+    found = traced(flow).tasks[1]
+    assert isinstance(found.action, Python)
+    assert (found.action.args["source"], found.action.computed) == ("b", ("items", "more"))
+    assert (found.after, references_of(found).params) == (("load",), ("conf",))
 
 
 def test_a_literal_that_looks_like_a_template_stays_a_literal() -> None:

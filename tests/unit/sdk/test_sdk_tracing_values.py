@@ -32,14 +32,9 @@ def test_dates_and_enums_may_be_handed_over_where_the_task_is_annotated_so() -> 
 
     action = flow.trace().workflow.tasks[0].action
     assert isinstance(action, Python)
-    text = "2026-01-01"
-    assert action.args == {
-        "day": text,
-        "days": [text, "{{ params.day }}"],
-        "mode": "full",
-        "free": "full",
-    }
-    assert flow.local().outputs["dated"] == repr((first, [first, first], Mode.FULL, "full"))
+    assert (action.args["day"], action.args["mode"]) == ("2026-01-01", "full")
+    assert action.computed == ("days", "free")
+    assert flow.local().outputs["dated"] == repr((first, [first, first], Mode.FULL, Mode.FULL))
 
     def unannotated() -> None:
         dated.options(timeout=first - first.replace(year=first.year - 1))(

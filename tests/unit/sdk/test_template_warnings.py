@@ -9,7 +9,6 @@ import pytest
 from grampus import task, template, workflow
 from grampus.errors import InvalidInput, UsageError
 from grampus.sdk.loading.load import load
-from grampus.sdk.tracing.strictness import tracing_with
 
 YAML = """workflow: w
 params:
@@ -83,7 +82,7 @@ CALLS = {
     "beside a map": (lambda: show.map([1], DAY), [repr(TICK)]),
     "in a map": (lambda: show.map([DAY]), [repr(TICK)]),
 }
-ONLY_IN_FORMAT_3 = {
+ONLY_IN_GRAPHS = {
     "path": (lambda: show(Path(template(f"in/{TEXT}"))), repr(Path(f"in/{TICK}"))),
     "as a map": (lambda: show.map(template("{{ [tick.day] }}")), ["5"]),
     "workflow": (lambda: called(DAY), repr(TICK)),
@@ -93,33 +92,25 @@ ONLY_IN_FORMAT_3 = {
 }
 
 
-def flow_of(call, **options):
-    @workflow(**options)
+def flow_of(call):
+    @workflow
     def flow():
         return call()
 
     return flow
 
 
-@pytest.mark.parametrize("case", CALLS | ONLY_IN_FORMAT_3)
-def test_format_3_fills_in_a_template_that_is_passed_on(case):
-    call, expected = (CALLS | ONLY_IN_FORMAT_3)[case]
-    run = flow_of(call, data_rules=3).local(tick=TICK)
+@pytest.mark.parametrize("case", CALLS | ONLY_IN_GRAPHS)
+def test_a_template_that_is_passed_on_is_filled_in(case):
+    call, expected = (CALLS | ONLY_IN_GRAPHS)[case]
+    run = flow_of(call).local(tick=TICK)
     assert (list(run.outputs.values())[-1], run.warnings) == (expected, [])
 
 
-@pytest.mark.parametrize("case", CALLS)
-def test_earlier_formats_keep_the_braces_and_warn(case):
-    with tracing_with("strict"), pytest.warns(UserWarning, match="`format: 3`"):
-        run = flow_of(CALLS[case][0]).local(tick=TICK)
-    assert TEXT in str(run.outputs)
-    assert len(run.warnings) == 1
-
-
-def test_only_a_template_that_keeps_its_braces_changes_the_definition():
+def test_templates_in_defaults_and_variables_get_no_warning():
     @workflow
     def flow(day: date = DAY):
-        typed.options(env={"DAY": DAY})(TEXT, day)
+        typed.options(env={"DAY": DAY})("eu", day)
         show(template("{{ tick.covered }}"))
 
     assert flow.local().warnings == []
@@ -127,30 +118,23 @@ def test_only_a_template_that_keeps_its_braces_changes_the_definition():
 
 def test_a_template_is_no_key():
     with pytest.raises(InvalidInput, match="can't be a key"):
-        flow_of(lambda: show({DAY: 1}), data_rules=3).local()
+        flow_of(lambda: show({DAY: 1})).local()
 
 
 def call_dynamically(case, day):
     return typed("eu", day) if case == "param" else CALLS[case][0]()
 
 
-@workflow(dynamic=True, data_rules=3, tasks=[show, typed])
-def newer(case: str, day: date = DAY):
-    return call_dynamically(case, day)
-
-
 @workflow(dynamic=True, tasks=[show, typed])
-def older(case: str, day: date = DAY):
+def dynamic(case: str, day: date = DAY):
     return call_dynamically(case, day)
 
 
 @pytest.mark.parametrize("case", CALLS)
-def test_a_dynamic_workflow_refuses_it_or_warns(case):
+def test_a_dynamic_workflow_refuses_it(case):
     with pytest.raises(UsageError, match="pass that param"):
-        newer.local(case=case)
-    with pytest.warns(UserWarning, match="keeps its braces as an argument in a dynamic workflow"):
-        assert TEXT in str(older.local(case=case).outputs)
+        dynamic.local(case=case)
 
 
 def test_a_dynamic_workflow_passes_its_param_instead():
-    assert newer.local(case="param", tick=TICK).outputs["newer"] == repr(date(2026, 11, 5))
+    assert dynamic.local(case="param", tick=TICK).outputs["dynamic"] == repr(date(2026, 11, 5))

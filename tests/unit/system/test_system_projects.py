@@ -26,38 +26,17 @@ def test_a_file_that_declares_a_workflow_makes_no_project(tmp_path, content, exp
     assert project_root.is_project(tmp_path) == expected
 
 
-def test_the_nearest_project_decides_about_the_format_except_for_jobs(tmp_path):
+def test_the_nearest_project_counts_except_for_jobs(tmp_path):
     (inner := tmp_path / "inner").mkdir()
-    (tmp_path / PROJECT_FILE).write_text("format: 2")
-    (inner / PROJECT_FILE).write_text("format: 1")
+    for root in (tmp_path, inner):
+        (root / PROJECT_FILE).write_text("format: 3")
 
     def roots():
-        return [project_root.format_2_root(each / "flows") for each in (tmp_path, inner)]
+        return [project_root.project_of(each / "flows") for each in (tmp_path, inner)]
 
     with project_root.as_job():
         assert roots() == [None, None]
-    with project_root.as_format(inner, 2):
-        assert roots() == [tmp_path, inner]
-    with project_root.as_format(tmp_path, 2):
-        assert roots() == [tmp_path, None]
-    assert roots() == [tmp_path, None]
-
-
-@pytest.mark.parametrize(
-    ("format", "names", "base"),
-    [
-        (1, ["top"], ""),
-        (1, ["top", "missing", ".", "/"], ""),
-        (1, ["top", "both"], "flows"),
-        (1, ["missing"], "flows"),
-        (2, ["both"], ""),
-    ],
-)
-def test_where_relative_paths_start(tmp_path, format, names, base):
-    (tmp_path / PROJECT_FILE).write_text(f"format: {format}")
-    for name in ("top", "both", "flows/both"):
-        (tmp_path / name).mkdir(parents=True)
-    assert project_root.base_of(tmp_path / "flows", names) == tmp_path / base
+    assert roots() == [tmp_path, inner]
 
 
 @pytest.mark.parametrize(

@@ -344,7 +344,7 @@ def test_files_in_a_model_or_dataset_are_no_leftovers(attempt, monkeypatch):
 def test_a_folder_is_named_once_unless_it_is_scratch(attempt, scratch, named):
     left = [*(f".cache/{n}/part" for n in range(9)), "sub/logs/a.log", "sub/logs/b.log"]
     write_files(attempt.folder, dict.fromkeys(left, ""))
-    write_files(attempt.top, {"code/grampus.yaml": f"project: p\nformat: 2\nscratch: {scratch}"})
+    write_files(attempt.top, {"code/grampus.yaml": f"project: p\nformat: 3\nscratch: {scratch}"})
     attempt.staged.source = str(attempt.top / "code")
     warnings = attempt.end().warnings
     assert [text.split(". ")[0] for text in warnings] == [f"{DELETED} with {named}"] * bool(named)

@@ -138,7 +138,7 @@ def _has_changed_types(value: object) -> bool:
     return any(
         _is_converted(each._hint)
         if isinstance(each, Reference)
-        else type(without_numpy(each)) not in _JSON_TYPES
+        else type(without_numpy(each)) not in (*_JSON_TYPES, Group)
         for each in values_in(value)
     )
 
