@@ -105,7 +105,9 @@ def test_facts_exclude_each_other_only_if_no_value_fits_both(first: str) -> None
 
 def test_all_edges_are_printed_and_read_back() -> None:
     for seed in range(300):
-        found = canonical(with_strict_rules(Workflow("w", tuple(draw(Random(seed))[0]))))
+        found = canonical(
+            with_strict_rules(Workflow("w", tuple(draw(Random(seed))[0]), data_rules=3))
+        )
         (declared,), _ = read_yaml(dump(found), "f.yaml")
         assert declared.workflow == found, dump(found)
         assert declared.workflow.content() == found.content()

@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from grampus.domain.definition.version import DEFINITIONS_VERSION
 from grampus.domain.resources.needs import needs_of
 from grampus.domain.resources.room import Wish
 from grampus.domain.run import AttemptState
@@ -113,7 +114,9 @@ class Stage(World):
         gpus = tuple(Gpu(f"{owner}:{n}", n, kind, 80 * GIB) for n in range(int(has.get("gpus", 0))))
         self.workers[name] = [
             opening,
-            WorkerConnected(session, definitions=int(has.get("release", 8)), offer=offer),
+            WorkerConnected(
+                session, definitions=int(has.get("release", DEFINITIONS_VERSION)), offer=offer
+            ),
             GpusReported(session, gpus, int(has.get("unoffered", 0))),
         ]
         self.pending += [*self.workers[name][1:], EnvironmentsReported(session, {}, {})]

@@ -5,6 +5,7 @@ from collections import Counter
 
 from msgspec.structs import replace
 
+from grampus.domain.definition.version import DEFINITIONS_VERSION
 from grampus.domain.run import AttemptState, Value
 from grampus.ledger.calls.commands import AddCalls
 from grampus.ledger.calls.queries import read_arguments, read_page
@@ -52,7 +53,7 @@ class DynamicWorld(Family):
         (epoch,) = self.propose(BeginLeadership(self.now, "n1", 1))
         self.scheduler = Scheduler(epoch)
         loaded = StateLoader(self.ledger.database, GraphCache()).load_state()
-        self.pending = [loaded, WorkerConnected(self.session, definitions=10)]
+        self.pending = [loaded, WorkerConnected(self.session, definitions=DEFINITIONS_VERSION)]
         self.turn()
 
     def driver(self, run="top"):

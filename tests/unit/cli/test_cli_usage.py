@@ -435,29 +435,27 @@ def test_a_new_project_leads_to_the_manual(grampus: Run, tmp_path: Path) -> None
     assert notes.read_text() == "Our own rules"
 
 
-@pytest.mark.parametrize(
-    ("has_workflows", "options", "number"),
-    [(False, "", 3), (False, "--format 2", 2), (True, "", 2), (True, "--format 3", 3)],
-)
-def test_init_chooses_the_newest_format_that_is_safe(
-    grampus: Run, tmp_path: Path, has_workflows: bool, options: str, number: int
-) -> None:
-    (root := tmp_path / "shop").mkdir()
-    if has_workflows:
-        (root / "w.yaml").write_text("workflow: w\ntasks: {a: {shell: 'true'}}")
-    assert grampus("init", str(root), *options.split())[0] == 0
-    project = (root / "grampus.yaml").read_text()
-    assert f"\nformat: {number}\n" in project
-    (root / "AGENTS.md").unlink()
-
-    code, _, err = grampus("init", str(root), "--format", str(5 - number))
-    assert (code, f"write `format: {5 - number}`" in err) == (2, True)
-    assert ("validate" in err) == (number == 2)
-    assert grampus("init", str(root))[0] == 0
-    assert (root / "grampus.yaml").read_text() == project
-    assert ("@latest" in (root / "AGENTS.md").read_text()) == (number == 3)
-
-
 def test_the_options_of_a_job_are_not_unknown(grampus: Run) -> None:
     _, _, err = grampus("submit", "--gpus", "1", "--mem", "2", "--", "train", "--epochs")
     assert "also unknown: --mem\n" in err
+
+
+@pytest.mark.parametrize("options", ["", "--format 3"])
+def test_init_lists_the_workflows_of_a_folder_and_changes_no_project(
+    grampus: Run, tmp_path: Path, options: str
+) -> None:
+    (root := tmp_path / "shop").mkdir()
+    (root / "w.yaml").write_text("workflow: w\ntasks: {a: {shell: 'true'}}")
+    assert grampus("init", str(root), "--format", "2")[0] == 2
+    assert grampus("init", str(root), *options.split())[0] == 0
+    project = (root / "grampus.yaml").read_text()
+    assert "\nformat: 3\n" in project
+    assert '\nworkflows: ["w.yaml"]\n' in project
+    assert grampus("workflow", "validate", str(root), *options.split())[0] == 0
+    assert grampus("init", str(root))[0] == 0
+    assert (root / "grampus.yaml").read_text() == project
+
+    (root / "grampus.yaml").write_text(project.replace("format: 3", "format: 2"))
+    for command in (["init"], ["workflow", "validate"]):
+        code, _, err = grampus(*command, str(root), *options.split())
+        assert (code, "write `format: 3`" in err) == (2, True)

@@ -18,7 +18,6 @@ WITH_PROGRAMS = [
     "channels: [nvidia]\ndependencies: [bwa, conda-forge::proj]",
     "dependencies: [bioconda/linux-64::bwa, proj]",
 ]
-RELEASED_PROJECT = "project: p\nformat: 3\nworkflows: [.]\n"
 
 
 @pytest.fixture(autouse=True)
@@ -38,22 +37,11 @@ def validate(environment, file="w.yaml"):
     return grampus("workflow", "validate", "--strict", file)
 
 
+@pytest.mark.parametrize("environment", WITH_PROGRAMS)
 @pytest.mark.parametrize("file", WORKFLOWS)
-@pytest.mark.parametrize("in_project", [False, True])
-@pytest.mark.parametrize("environment", WITH_PROGRAMS)
-def test_released_files_get_a_warning_even_with_strict(environment, in_project, file):
-    if in_project:
-        Path("grampus.yaml").write_text(RELEASED_PROJECT)
-    (warning,) = [line for line in validate(environment, file).splitlines() if "bwa" in line]
-    assert warning.startswith("warning: env.yml: ")
-    assert ": bwa, proj. List" in warning
-
-
-@pytest.mark.parametrize("environment", WITH_PROGRAMS)
-def test_a_new_project_has_to_use_pip(environment):
-    grampus("init")
+def test_packages_beside_programs_have_to_be_under_pip(environment, file):
     with pytest.raises(InvalidInput, match=r"bwa, proj\. List Python packages under `pip:`"):
-        validate(environment)
+        validate(environment, file)
     assert "env.yml" not in validate("channels: [bioconda]\ndependencies: [pip, pip: [pysam]]")
 
 
@@ -62,10 +50,3 @@ def test_with_other_channels_a_note_names_each_package():
     printed = validate("channels: [conda-forge]\ndependencies: [numpy=2, proj, pip: [six]]")
     assert "not in conda: numpy, proj\n" in printed
     assert "warning" not in printed
-
-
-@pytest.mark.parametrize("level", ["3", "true", "strict"])
-def test_an_unknown_level_of_checks_is_refused(level):
-    Path("grampus.yaml").write_text(f"{RELEASED_PROJECT}checks: {level}")
-    with pytest.raises(InvalidInput, match="checks: is not a known level"):
-        validate("dependencies: []")

@@ -6,6 +6,7 @@ import json
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.secrets.secret import SecretNames
@@ -106,7 +107,7 @@ def test_finds_what_an_attempt_needs() -> None:
 def test_definitions_with_secrets_need_version_4_and_survive_yaml(task: str) -> None:
     (declared,), found = read_yaml(f"workflow: w\ntasks:\n  t: {task}\n", "w.yaml")
     assert found == []
-    assert required_apply_version(declared.workflow) == 4
+    assert required_apply_version(replace(declared.workflow, data_rules=0)) == 4
     (again,), found = read_yaml(dump(declared.workflow), "w.yaml")
     assert (again.workflow.content(), found) == (declared.workflow.content(), [])
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from grampus.domain.flow.conditions import Scope, evaluate_condition, evaluate_list
 from grampus.domain.required_version import required_apply_version
@@ -183,7 +184,7 @@ def read(text):
 )
 def test_reading_a_file_keeps_released_programs_from_its_conditions(options, cluster, worker):
     workflow = read(f"tasks:\n  a: {{shell: x}}\n  b: {{{options}}}")
-    assert required_apply_version(workflow) == cluster
+    assert required_apply_version(replace(workflow, data_rules=0)) == cluster
     assert needed_definitions(workflow.tasks[1]) == worker
     assert read(dump(workflow).removeprefix("workflow: w\n")) == workflow
 

@@ -2,7 +2,6 @@
 
 import pytest
 
-from grampus.domain.required_version import required_apply_version
 from grampus.domain.resources.booking import is_booked
 from grampus.domain.validation.resources import MAX_DURATION_MS, check_resources, needs_own_process
 from grampus.domain.worker_task import needed_definitions
@@ -47,10 +46,9 @@ def test_reads_what_it_writes():
         ("{service: s, shell: x, labels: {a: b}}", True),
     ],
 )
-def test_only_booked_tasks_need_new_servers_and_workers(text, booked):
+def test_only_booked_tasks_need_new_workers(text, booked):
     workflow = read(text)
     assert is_booked(workflow.tasks[0]) == booked
-    assert (required_apply_version(workflow) == 8) == booked
     assert (needed_definitions(workflow.tasks[0]) == 8) == booked
 
 

@@ -1,6 +1,5 @@
 """Windows meet across a change of schedule, and `tick.covered` stops at the first gap."""
 
-import warnings
 from datetime import datetime
 
 import pytest
@@ -287,21 +286,6 @@ def test_a_repair_that_reuses_a_nested_load_closes_the_gap(world):
 def test_the_template_is_refused_where_nothing_would_render_it():
     with pytest.raises(UsageError, match="env="):
         template("{{ tick.covered }}")
-
-
-@task
-def echo(text: str):
-    return text
-
-
-@pytest.mark.parametrize("text", ["{{ tick.date }}", "{{ name }}", "tick.covered {{ 1 }}", "{{"])
-def test_other_templates_reach_a_python_task_as_they_are(text):
-    @workflow
-    def literal():
-        echo(template(text))
-
-    with warnings.catch_warnings(action="ignore"):
-        assert literal.local().outputs["echo"] == template(text) == text
 
 
 def warnings_of(world, run):

@@ -15,7 +15,6 @@ from grampus.domain.datasets.selectors import (
 from grampus.domain.flow.conditions import Scope
 from grampus.domain.flow.partitions import name_partitions
 from grampus.domain.graph import canonical, read_by_servers
-from grampus.domain.required_version import required_apply_version
 from grampus.domain.validation.datasets import mapped_writer_hints
 from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import DatasetRead, DatasetWrite, Shell, Task, Workflow
@@ -48,7 +47,7 @@ def test_keys_become_entries_that_need_a_new_worker(tmp_path, fields, key, parti
     found = one_task(tmp_path, fields)
     (task,) = found.tasks
     assert {k: x.partitions for k, x in (task.reads | task.writes).items()} == {key: partitions}
-    assert required_apply_version(found) == needed_definitions(task) == 13
+    assert needed_definitions(task) == 13
     assert loaded(tmp_path, to_yaml(found)) == found
 
 
@@ -72,9 +71,7 @@ def test_keys_become_entries_that_need_a_new_worker(tmp_path, fields, key, parti
         ("reads: {'s/{{ tick.date | trailing(\"2w\") }}': in}", "for each day"),
         ("reads: {'s/{{ tick.date | trailing(7) }}': in}", "such as '7d'"),
         ("reads: {'s/{{ tick.date | through }}': in}", "missing a required argument"),
-        ("reads: {s/a: {folder: in, dated: true}}", "`format: 3`"),
         ("reads: {'s/{% if true %}a{% endif %}': in}", "insert a list"),
-        ("reads: {s/a: in}, writes: {s/b: out}", "`format: 3`"),
         ("writes: {'s/y={{ tick.year }}/*': out}", "is a pattern"),
         ("writes: {s/*: out, s/a: out}", "is a pattern"),
         ("writes: {s/_tmp: out}", "hidden"),

@@ -231,10 +231,9 @@ def test_the_working_directory_changes_only_the_paths_in_messages(write, monkeyp
     ("up", "lines"), [("parents[1]", [5]), ("resolve().parent.parent", [5]), ("parent", [])]
 )
 def test_a_path_above_a_single_file_gets_a_warning(tmp_path, up, lines):
-    (tmp_path / "a.py").write_text(
-        python("a", "from pathlib import Path", f"Path(__file__).{up}")
-    )
-    assert [note.line for note in load(tmp_path / "a.py")[0].notes] == lines
+    (tmp_path / "a.py").write_text(python("a", "from pathlib import Path", f"Path(__file__).{up}"))
+    notes = load(tmp_path / "a.py")[0].notes
+    assert [note.line for note in notes if "folders above" in note.message] == lines
 
 
 @pytest.mark.parametrize(

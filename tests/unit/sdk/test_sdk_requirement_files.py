@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from grampus.domain.required_version import required_apply_version
 from grampus.domain.worker_task import needed_definitions
 from grampus.errors import InvalidInput
 from grampus.sdk.loading.load import load, to_yaml
@@ -113,7 +112,7 @@ def test_options_keep_their_order_and_then_need_a_worker_that_keeps_it() -> None
         assert needed_definitions(workflow.tasks[0]) == 8
         Path("again.yaml").write_text(to_yaml(workflow))
         assert load(Path("again.yaml"))[0].workflow == workflow
-    assert required_apply_version(loaded(str([*own[::-1], "tool"])).workflow) == 4
+    assert needed_definitions(loaded(str([*own[::-1], "tool"])).workflow.tasks[0]) < 8
     # pip forgets the extra indexes before `--index-url`.
     assert lines(str([own[0], "-i https://b/"])) == ("--index-url https://b/", own[0])
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Iterator, Mapping
+from pathlib import PurePath
 from typing import Any, NamedTuple, TypeVar
 
 from msgspec.structs import replace
@@ -188,4 +189,4 @@ def override(inherited: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, 
 def _folder_in(entry: object) -> str:
     """Takes an entry as its author wrote it, or as it is stored."""
     folder = entry.get("folder") if isinstance(entry, Mapping) else getattr(entry, "folder", entry)
-    return _normal_folder(folder) if isinstance(folder, str) else ""
+    return _normal_folder(str(folder)) if isinstance(folder, str | PurePath) else ""

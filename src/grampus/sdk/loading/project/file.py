@@ -80,7 +80,8 @@ def read_project_file(root: Path, *, with_dags: bool = False) -> ProjectFile:
         raise InvalidInput([Problem("has to be one document with the line `project: NAME`", file)])
     places = documents[0].places
     fields = {name: value for name, value in fields.items() if value is not None}
-    fields.pop("checks", None)  # It is valid, and has no effect: every project has all checks.
+    if fields.get("checks") in (1, 2):
+        del fields["checks"]  # It has no effect: every workflow gets all checks.
     if "project" in fields:
         fields["project"] = documents[0].written.get("project", fields["project"])
     if not (problems := [*_check(fields), *_check_format(fields, with_dags)]):
