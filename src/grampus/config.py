@@ -113,6 +113,8 @@ class Config(Struct, frozen=True, kw_only=True):
     gateway_url: str | None
     workbench_url: str | None
     pages_url: str | None
+    #: True if a server may take part in the migration of a stopped cluster that skips a release.
+    migrate: bool
     #: Name of the node.
     name: str
     #: Group of the node's worker.
@@ -436,6 +438,7 @@ _READ: dict[str, Callable[[object], Any]] = {
     "gateway_url": _origin,
     "workbench_url": _origin,
     "pages_url": _origin,
+    "migrate": _flag,
     "name": _name,
     "group": _name,
     "slots": _slots,
@@ -614,6 +617,7 @@ def _defaults(data: Path) -> dict[str, Any]:
         "gateway_url": None,
         "workbench_url": None,
         "pages_url": None,
+        "migrate": False,
         "name": default_name(),
         "group": "default",
         "slots": cpu_count(),

@@ -79,6 +79,11 @@ def unpack(release: str, name: str, folder: Path) -> None:
         archive.extractall(folder, filter(unless_absolute_link, archive))
 
 
+def migration(release):
+    """Returns the options with which the servers of that release's cluster start."""
+    return () if release == NEWEST else ("--migrate",)
+
+
 def prepare(ground: Ground) -> None:
     """The task that ran when its machine died waits for a file when it runs again; and the runs are
     older than those that a node keeps by itself."""
@@ -245,7 +250,7 @@ def test_the_folders_of_a_cluster_open_and_its_runs_go_on(release: str, site: Si
     if release not in WITHOUT_ANALYTICS:
         adopt_worker(site)
     for name in "abc":
-        site.launch(name)
+        site.launch(name, *migration(release))
     # With the servers, because a task whose time is over gets its last look only if it comes soon.
     worker = site.launch_worker("w")
     for node in site.servers.values():

@@ -14,8 +14,8 @@ from grampus.storage.wal.log import DurableLog
 from tests.promises.make_folders import READY, listen_at
 from tests.promises.make_tails import ROUNDS
 from tests.promises.releases import NEWEST
-from tests.promises.test_folders import alone, site, unpack  # noqa: F401
-from tests.support.processes.node import Ground
+from tests.promises.test_folders import alone, migration, site, unpack  # noqa: F401
+from tests.support.processes.node import Ground, until
 
 RELEASES = sorted(file.parent.name for file in Path(__file__).parent.glob("*/node-tail.tar.xz"))
 pytestmark = [
@@ -43,6 +43,18 @@ def check_rounds(client):
         assert client.notes.get(f"{name}.txt").content == name.encode()
 
 
+def check_nobody_migrates_alone(cluster):
+    before = [applied_and_logged(cluster.folder_of(name)) for name in "ab"]
+    code, said = cluster.launch("a").ended()
+    assert code
+    assert "start each of them with: grampus server start --migrate" in said
+    waiting = [cluster.launch(name, "--migrate") for name in "ab"]
+    until(lambda: all("these are missing: c\n" in each.said() for each in waiting))
+    for each in waiting:
+        each.stop()
+    assert [applied_and_logged(cluster.folder_of(name)) for name in "ab"] == before
+
+
 def test_a_node_applies_the_tail_of_its_log(release, tmp_path):
     unpack(release, "node-tail", tmp_path / "measured")
     applied, logged = applied_and_logged(tmp_path / "measured/node")
@@ -67,8 +79,10 @@ def test_servers_that_stopped_at_different_indexes_catch_up(release, site):  # n
     unpack(release, "cluster-tails", site.folder)
     listen_at(site, int((site.folder / "port").read_text()))
     site.env["GRAMPUS_RETENTION"] = "3650d"
+    if migration(release):
+        check_nobody_migrates_alone(site)
     for name in "abc":
-        site.launch(name)
+        site.launch(name, *migration(release))
     for node in site.servers.values():
         node.ready(pattern=READY)
     site.settled(3)
@@ -80,3 +94,6 @@ def test_servers_that_stopped_at_different_indexes_catch_up(release, site):  # n
     site.env["GRAMPUS_TOKEN_FILE"] = str(site.folder_of("a") / "token")
     compared = site.cli("cluster", "check")
     assert compared.returncode == 0, compared.stdout + compared.stderr
+    if migration(release):
+        assert [x for x in "abc" if "is migrated" in site.servers[x].said()] == ["a"]
+        assert len(list(site.folder.glob("[abc]/before-upgrade/ledger/ledger.db"))) == 3

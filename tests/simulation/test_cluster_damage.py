@@ -13,8 +13,8 @@ from tests.simulation.test_cluster_health_cases import conditions, id_of, wait, 
 from tests.support.simulators.cluster.damage import (
     MODULE,
     DamagedCluster,
-    early_checksums,
     run_seed,
+    unlimited_repairs,
 )
 from tests.support.simulators.world.seed_runner import tell
 
@@ -22,9 +22,9 @@ pytestmark = pytest.mark.raft
 
 
 @contextmanager
-def repairing(folder, delay_s):
+def repairing(folder):
     with (
-        early_checksums(delay_s),
+        unlimited_repairs(),
         patch.object(cluster_ground, "SimCluster", DamagedCluster),
         three(folder) as cluster,
     ):
@@ -47,11 +47,10 @@ def falsify(server):
 def test_no_answer_is_wrong_and_the_cluster_heals(seed):
     outcome = run_seed(seed)
     assert not outcome.error, tell(outcome, MODULE)
-    assert outcome.counts["ledger migrated"]
 
 
 def test_a_damaged_server_that_alone_has_a_write_passes_it_on(tmp_path):
-    with repairing(tmp_path, 0.5) as cluster:
+    with repairing(tmp_path) as cluster:
         within(cluster, 30.0, lambda: len(checked(cluster)) == 3 and cluster.is_quiet())
         leader, damaged, behind = roles(cluster)
         cluster.kill(id_of(behind))
@@ -76,7 +75,7 @@ def test_a_damaged_server_that_alone_has_a_write_passes_it_on(tmp_path):
 
 
 def test_a_server_that_cannot_repair_itself_yet_is_listed_and_still_counts(tmp_path):
-    with repairing(tmp_path, 0.5) as cluster:
+    with repairing(tmp_path) as cluster:
         within(cluster, 30.0, lambda: len(checked(cluster)) == 3 and cluster.is_quiet())
         _, damaged, down = roles(cluster)
         cluster.kill(id_of(down))
@@ -88,23 +87,8 @@ def test_a_server_that_cannot_repair_itself_yet_is_listed_and_still_counts(tmp_p
         within(cluster, 30.0, lambda: damaged in checked(cluster))
 
 
-def test_the_migration_replaces_a_ledger_that_differs_and_keeps_a_majority(tmp_path):
-    with repairing(tmp_path, 8.0) as cluster:
-        first = cluster.servers[1]
-        falsify(first)
-        first.machine.harmed_generation = Generation.current(first.machine.folder).number
-
-        def is_done():
-            assert len(cluster.running_servers()) >= 2
-            for server in checked(cluster):
-                assert not server.ledger.database.value("SELECT 1 FROM meta WHERE key = 'rot'")
-            return len(checked(cluster)) == 3
-
-        within(cluster, 60.0, is_done)
-
-
 def test_a_copy_of_a_wrong_ledger_neither_outvotes_nor_blesses(tmp_path):
-    with repairing(tmp_path, 8.0) as cluster:
+    with repairing(tmp_path) as cluster:
         wrong, copy, intact = roles(cluster)
         falsify(wrong)
         copy.machine.damaged = True
@@ -116,5 +100,4 @@ def test_a_copy_of_a_wrong_ledger_neither_outvotes_nor_blesses(tmp_path):
         cluster.start_server(id_of(intact))
         wait(cluster, 45.0)
         assert len(cluster.running_servers()) == 3
-        assert not checked(cluster)
         assert [id_of(intact)] in wrong.ledger.auditor.differing()

@@ -115,7 +115,6 @@ SAME_BYTES_VERSION = 12  # A deployment compares two versions by their bytes, wh
 COMPRESSION_VERSION = 12  # Datasets can be stored in format 2, which earlier workers can't read.
 ISOLATION_VERSION = 12  # Workers can isolate teams.
 MOVED_CALL_VERSION = 12  # In a rerun, identical calls keep their order when another one moves.
-CHECKSUM_VERSION = 12  # Pages may have checksums, which earlier releases would break.
 DATASET_FLOW_VERSION = 12  # A task gets the version that the writers before it have left.
 DATE_VERSION = 12  # Periods, accepted dates, renames and prunes. Workflows fail by date.
 FINDINGS_VERSION = 12  # A preflight's findings and holdout scores are recorded.

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext
 from functools import cache, partial, reduce
 from operator import or_
 from pathlib import Path
@@ -31,6 +31,7 @@ from grampus.ledger.calls.commands import is_few_calls
 from grampus.ledger.checksum import checksum
 from grampus.ledger.commands import COMMAND_TYPES, RaiseVersion, ReportChecksum, TakeChecksum
 from grampus.ledger.datasets.large_tables import LargeTables
+from grampus.ledger.header import APPLIED, check_wal
 from grampus.ledger.keys.commands import is_small_key_command
 from grampus.ledger.keys.keyspace import Keyspace, forget_history
 from grampus.ledger.migrations.scripts import migrate_schema
@@ -39,8 +40,6 @@ from grampus.ledger.runs.commands import SubmitRun, is_attempt_command, is_submi
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.schema_check import schema_differences
 from grampus.storage.sqlite import Database
-from grampus.storage.sqlite.database import damaged
-from grampus.storage.sqlite.migrations import schema_version
 
 log = logging.getLogger("grampus.ledger")
 
@@ -49,7 +48,6 @@ log = logging.getLogger("grampus.ledger")
 MAX_LIGHT_COMMANDS, SMALL_CHANGES_PER_COMMAND = 64, 4
 #: Size of the WAL in bytes above which a read transaction that does not end is reported.
 WAL_ALARM_BYTES = 256 * 1024 * 1024
-_APPLIED = "SELECT value FROM meta WHERE key = 'applied_index'"
 _OUTDATED = (
     "this server is older than its cluster: entry {index} cannot be applied here ({why});"
     " install the Grampus version of the other servers and start again; no data is lost"
@@ -102,7 +100,7 @@ class Ledger:
             raise
 
     def _load(self, path: Path | None) -> None:
-        self._check_wal()
+        check_wal(self._db, self._path)
         if self._db.value("SELECT count(*) FROM sqlite_schema WHERE name = 'meta'") == 0:
             self._create()
         meta = dict(self._db.query("SELECT key, value FROM meta ORDER BY key"))
@@ -133,13 +131,6 @@ class Ledger:
         if why := meta.get("diverged"):
             raise Diverged(why)
         self._large_tables = LargeTables(self._db)
-
-    def _check_wal(self) -> None:
-        """After a crash, SQLite keeps the WAL up to its first damaged frame. If a checkpoint has
-        already moved later frames, that would mix old pages with new ones."""
-        if self._db.wal_size() and (moved := self._db.value_without_wal(_APPLIED)) is not None:
-            if schema_version(self._db) == 0 or moved > self._db.value(_APPLIED):
-                raise damaged(self._path, "its WAL has lost its end")
 
     def _create(self) -> None:
         """Creates the tables and counters of an empty ledger, at the oldest apply version."""
@@ -303,7 +294,7 @@ class Ledger:
         # The transaction of the reader begins here, so that it sees the ledger as of this entry.
         reader = Database.open(self._path, readonly=True)
         reader.execute("BEGIN")
-        reader.value(_APPLIED)
+        reader.value(APPLIED)
         self.auditor.on_checksum_requested(index, reader)
 
     @property
@@ -375,16 +366,6 @@ class Ledger:
         finally:
             copy.close()
         return meta["applied_index"], meta["applied_term"], meta.get("members", b"")
-
-    def copy_with_checksums(self, path: Path) -> int:
-        """Like `snapshot`, but returns only the index. Raises Damaged if an index of the ledger
-        disagrees with its table, which a comparison of rows wouldn't find."""
-        with closing(Database.open(self._path, readonly=True)) as reader:
-            reader.copy_to(path, checksums=True)
-            reader.check(indexes=True)
-        with closing(Database.open(path, readonly=True)) as copy:
-            copy.check()
-            return int(copy.value(_APPLIED))
 
     def is_light(self, commands: Sequence[bytes]) -> bool:
         """Returns True if applying `commands` takes a few milliseconds at most: few enough starts

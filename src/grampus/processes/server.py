@@ -51,6 +51,7 @@ from grampus.processes.node_token import (
 )
 from grampus.processes.supervised_tasks import SupervisedTasks, clear_cancellation, in_background
 from grampus.protocol import HELLO_FRAME, HELLO_TIMEOUT, Hello, Message
+from grampus.protocol.vitals import CHECKED
 from grampus.rpc.address import address
 from grampus.rpc.names import NAMES
 from grampus.rpc.server import Server
@@ -74,7 +75,6 @@ from grampus.server.maintenance.blob_replication import BlobReplicator
 from grampus.server.maintenance.blob_streams import BlobStreams
 from grampus.server.maintenance.blob_survey import BlobSurvey
 from grampus.server.maintenance.bucket_handover import BucketHandover
-from grampus.server.maintenance.checksum_migration import ChecksumMigration
 from grampus.server.maintenance.disk_alert import DiskAlert
 from grampus.server.maintenance.expiry_watch import ExpiryWatch
 from grampus.server.maintenance.ledger_audit import Audit, AuditRounds
@@ -244,9 +244,7 @@ class ClusterNode:
         services.health.sources.append(self._all_upkeep.conditions)
         self._generation = generation
         self._lender = LedgerLender(config.data, ledger, lambda: replica.applied_index)
-        self._migration = ChecksumMigration(
-            generation, ledger, replica, peers, self._audit, self._controller
-        )
+        peers.vitals.ledger = CHECKED
         own = address(identity.me.host, identity.me.node_port)
         self._passages = Passages(own, MemberDirectory(replica).servers, self._group)
         gateway = services.gateway
@@ -275,7 +273,7 @@ class ClusterNode:
         generation.remove_others()
         for folder in (generation.ledger, generation.log):
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        ledger = care.open(generation, Ledger)
+        ledger = care.open(generation, partial(Ledger, checksums=True))
         stack.callback(ledger.close)
         connections = LedgerConnections.open(generation.ledger / LEDGER_FILE, stack)
         tls, age = None if encryption is None else encryption.nodes, ledger.earlier_histories
@@ -420,7 +418,6 @@ class ClusterNode:
             self._audit.run(),
             self._audit.compare_copy(self._peers.is_connected),
             self._lender.run(),
-            self._migration.run(),
             watch_folder(self._generation, check_keys),
             lifecycle.report_ready(api.url, ready, waits),
             lifecycle.stop_when_removed(self._replica.wait_until_removed()),

@@ -27,6 +27,7 @@ from grampus.errors import GrampusError
 from grampus.processes.damaged_server import run_without_ledger
 from grampus.processes.exit_reason import exit_error
 from grampus.processes.folder_guard import FolderGuard
+from grampus.processes.old_server import migrate_ledger
 from grampus.processes.server import ClusterNode
 from grampus.rpc import file_limits
 from grampus.server.bootstrap.assembly import Assembly
@@ -123,6 +124,7 @@ async def _run_member(
         while True:
             facts = guard.ledger.facts_for_voting(Generation.current(config.data))
             try:
+                facts = facts or await migrate_ledger(config, identity, tls, waits)
                 if facts is None:
                     await serve()
                 else:

@@ -237,7 +237,7 @@ class StandaloneNode:
             )
         path = config.data / "ledger" / "ledger.db"
         path.parent.mkdir(mode=0o700, exist_ok=True)
-        ledger = await open_ledger(config.data, path)
+        ledger = open_ledger(config.data, path)
         stack.callback(ledger.close)
         replica = await SingleNodeReplica.open(
             config.data / "log", ledger, is_light=ledger.is_light

@@ -37,7 +37,7 @@ from grampus.protocol.endpoints import (
     OfferRelay,
     RelayChecked,
 )
-from grampus.protocol.handshake import Goodbye, Hello, Stamp, Welcome, accept_welcome
+from grampus.protocol.handshake import Goodbye, Hello, LedgerRank, Stamp, Welcome, accept_welcome
 from grampus.protocol.joining import (
     AuthorityResponse,
     GetAuthority,
@@ -200,6 +200,7 @@ __all__ = [
     "Kill",
     "Leave",
     "LedgerPiece",
+    "LedgerRank",
     "Left",
     "Listeners",
     "Load",

@@ -89,12 +89,25 @@ class Welcome(Struct, frozen=True, array_like=True, tag="welcome"):
     vitals: Vitals | None = None
 
 
+class LedgerRank(Struct, frozen=True, array_like=True, order=True):
+    """How much a stopped server has. Of a cluster's old ledgers, the highest one is migrated."""
+
+    #: Those of its last log entry. By Raft's rules, the newest log has every confirmed write.
+    term: int
+    last: int
+    #: The last entry in its ledger, and its Raft id.
+    applied: int
+    id: int
+
+
 class Goodbye(Struct, frozen=True, array_like=True, tag="goodbye"):
     """Closes a connection, and states the reason."""
 
     reason: str
     #: A name in `errors.NOT_ADMITTED` if the sender was not admitted, DEPOSED, or "".
     kind: str = ""
+    #: Only between servers, from one that waits to migrate its ledger.
+    rank: LedgerRank | None = None
 
     def __str__(self) -> str:
         """Leaves out the advice to empty a folder, which may hold the last copy of a file. It is

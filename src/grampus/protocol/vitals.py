@@ -18,8 +18,8 @@ from grampus.domain.health.upkeep import UpkeepReport
 MAX_REASON = 280
 #: Values of `Stopping.kind`: by a signal, because of damaged data, or after any other error.
 PLANNED, DAMAGED, FAILED = "planned", "damaged", "failed"
-#: Values of `Vitals.ledger`, besides DAMAGED: its pages have checksums, get them soon, or not now.
-CHECKED, MIGRATING, UNCHECKED = "checked", "migrating", "unchecked"
+#: The value of `Vitals.ledger` for an intact ledger. Every value but DAMAGED counts as that.
+CHECKED = "checked"
 
 
 class GetVitals(Struct, frozen=True, array_like=True, tag="get-vitals"):

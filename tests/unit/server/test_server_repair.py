@@ -18,10 +18,13 @@ from grampus.consensus.single_node.replica import SingleNodeReplica
 from grampus.domain.cluster.member import Member
 from grampus.errors import FolderError, OutcomeUnknown
 from grampus.ledger import versions
-from grampus.ledger.apply_versions import CHECKSUM_VERSION
 from grampus.ledger.commands import RaiseVersion, encode_command
+from grampus.ledger.header import read_header
 from grampus.ledger.ledger import Ledger
+from grampus.ledger.migrations.old_files import copy_migrated
+from grampus.ledger.versions import OLDEST_APPLIED
 from grampus.processes.folder_guard import FolderGuard
+from grampus.processes.old_server import migrate_ledger
 from grampus.protocol import LogPart, NamedLogPart, ReadLogCopy
 from grampus.rpc.tls_folder import TlsFolder
 from grampus.server.bootstrap.founding import raft_id
@@ -29,6 +32,7 @@ from grampus.server.bootstrap.rejoining import Rejoin
 from grampus.server.maintenance.tls import ServerTls
 from grampus.server.repair import files
 from grampus.server.repair.ledger_care import LedgerCare, LedgerFacts
+from grampus.server.repair.ledger_switch import LedgerReady
 from grampus.server.repair.secret_sums import check_secrets
 from grampus.server.repair.single_node import open_ledger
 from grampus.server.repair.spare_keys import KeyDamaged, SpareKeys
@@ -53,7 +57,7 @@ def folder(tmp_path):
 
 
 def opened(folder):
-    return closing(asyncio.run(open_ledger(folder.path, folder.ledger / "ledger.db")))
+    return closing(open_ledger(folder.path, folder.ledger / "ledger.db"))
 
 
 def test_a_new_node_needs_no_migration(folder):
@@ -63,25 +67,40 @@ def test_a_new_node_needs_no_migration(folder):
         assert b"raise-version" in log.read(1).payload
 
 
-def test_a_single_node_migrates_after_a_full_disk_and_after_kills(folder):
-    Ledger(folder.ledger / "ledger.db").close()
-    with patch.object(Database, "copy_to", side_effect=StorageFailed), opened(folder) as ledger:
-        assert (ledger.apply_version, ledger.database.has_checksums) == (versions.newest(), False)
+def test_a_ledger_without_checksums_gets_them_and_keeps_its_rows(folder):
+    with closing(Ledger(folder.ledger / "ledger.db")) as ledger:
         before = ledger.checksum()
     for owner, step in ((Database, "check"), (Disk, "sync_file"), (Disk, "rename")):
         with patch.object(owner, step, side_effect=MemoryError), pytest.raises(MemoryError):
             opened(folder)
     with opened(folder) as ledger:
         assert (ledger.checksum(), ledger.database.has_checksums) == (before, True)
-    assert not list(folder.path.rglob("repair"))
+    assert not [*folder.path.rglob("repair"), *folder.path.glob("before-upgrade")]
+
+
+def test_a_server_adds_checksums_without_the_others(folder):
+    generation, servers = Generation(folder.path, 1), (Member(1, "a", "h", 1, 2),) * 3
+    generation.prepare()
+    with closing(Ledger(generation.ledger / "ledger.db")) as ledger:
+        ledger.apply_members(1, 1, Members(servers=servers).encode())
+        before = ledger.checksum()
+    DurableLog.create(generation.log, (1, 1), HardState(1))
+    generation.make_current(Disk())
+    start = partial(migrate_ledger, Mock(data=folder.path, migrate=False), Mock(), None, print)
+    with pytest.raises(LedgerReady) as ready:
+        asyncio.run(start())
+    ready.value.install(Disk())
+    assert asyncio.run(start()) is None
+    with closing(Ledger(generation.next.ledger / "ledger.db")) as ledger:
+        assert (ledger.checksum(), ledger.database.has_checksums) == (before, True)
 
 
 def test_a_damaged_index_gets_no_checksums(tmp_path):
     with closing(Ledger(path := tmp_path / "a.db")) as ledger:
         ledger.database.execute("CREATE TABLE t (a UNIQUE); INSERT INTO t VALUES ('limit=1000')")
     harm_file(path, "flip", b"limit=1000")
-    with closing(Ledger(path)) as ledger, pytest.raises(Damaged, match="index"):
-        ledger.copy_with_checksums(tmp_path / "b.db")
+    with pytest.raises(Damaged, match="index"):
+        copy_migrated(path, tmp_path / "b.db")
 
 
 @pytest.mark.parametrize("harm", HARMS)
@@ -93,9 +112,9 @@ def test_a_wal_that_has_lost_its_end_brings_back_no_old_pages(tmp_path, harm):
         for suffix in ("", "-wal"):
             shutil.copy(tmp_path / f"a.db{suffix}", tmp_path / f"killed.db{suffix}")
     harm_file(tmp_path / "killed.db-wal", harm, b"applied_index")
-    for _ in range(2):
+    for read in (read_header, Ledger) * 2:
         with pytest.raises(Damaged, match="lost its end"):
-            Ledger(tmp_path / "killed.db")
+            read(tmp_path / "killed.db")
 
 
 def test_one_damaged_file_is_kept_and_repeated_damage_stops_the_server(tmp_path):
@@ -115,10 +134,10 @@ def test_no_server_votes_with_members_that_an_earlier_release_may_have_changed(t
     generation, care = Generation(tmp_path, 1), LedgerCare(tmp_path, Disk())
     generation.prepare()
     DurableLog.create(generation.log, (9, 1), HardState(1))
-    for index, version in ((5, CHECKSUM_VERSION), (9, CHECKSUM_VERSION - 1)):
+    for index, version in ((5, OLDEST_APPLIED), (9, OLDEST_APPLIED - 1)):
         care.facts = LedgerFacts(1, index, Members(), "h", 0, version, "damaged")
         assert care.facts_for_voting(generation).index == 9
-    care.facts = LedgerFacts(1, 8, Members(), "h", 0, CHECKSUM_VERSION - 1, "damaged")
+    care.facts = LedgerFacts(1, 8, Members(), "h", 0, OLDEST_APPLIED - 1, "damaged")
     with pytest.raises(LogCorrupt, match="who the members are"):
         care.facts_for_voting(generation)
 
@@ -203,7 +222,7 @@ def test_a_damaged_token_is_refused_and_an_edited_one_is_not(tmp_path, harm):
 def test_a_killed_rejoin_continues_with_the_same_id(folder, step, monkeypatch):
     data, me = folder.path, Member(1, "a", "h", 1, 2)
     members = Members(servers=(me, Member(2, "b", "h", 3, 4)))
-    facts = LedgerFacts(0, 1, members, "the ledger's history", 0, CHECKSUM_VERSION)
+    facts = LedgerFacts(0, 1, members, "the ledger's history", 0, OLDEST_APPLIED)
     TlsFolder(data).found(folder.cluster, "a", [], SystemClock().now())
     (keys := SpareKeys(data)).remember(folder.identity, me)
     folder.close()

@@ -59,6 +59,7 @@ from grampus.server.bootstrap.restored_node import (
 )
 from grampus.server.bootstrap.startup import create_credentials
 from grampus.server.bucket.restoring import download_snapshot, settle_bucket
+from grampus.server.repair.migration import migrate_snapshot
 from grampus.server.vault.restoring import unlock_ledger
 from grampus.storage import secret_file
 from grampus.storage.blob_store import LocalBlobStore
@@ -211,6 +212,7 @@ def restore_folder(
         try:
             read = BackupFolder(file).unpack if file.is_dir() else partial(unpack, file)
             found = read(aside / LEDGER, LocalBlobStore(folder.blobs))
+            migrate_snapshot(aside / LEDGER)
             peers = original_peers(aside / LEDGER)
             is_upgraded = upgrade_ledger(aside / LEDGER, now)
             about_bucket = settle_bucket(

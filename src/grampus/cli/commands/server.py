@@ -92,6 +92,13 @@ def start(
             help="Add a name to the certificate, such as a load balancer's. Can be repeated.",
         ),
     ] = None,
+    migrate: Annotated[
+        bool,
+        typer.Option(
+            "--migrate",
+            help="Upgrade a stopped cluster that skips a release. Start every server with it.",
+        ),
+    ] = False,
     log_level: LogLevel = None,
     log_format: LogFormat = None,
 ) -> None:
@@ -126,7 +133,8 @@ def start(
         raise UsageError("--peers founds or joins by itself: omit --init, --join and --token-file")
     names = {"name": name, "advertise": advertise, "tls_names": tls_names or None}
     logs = {"log_level": log_level, "log_format": log_format}
-    config = load_config({"data": data, "listen": listen, **names, **logs})
+    flags = {"data": data, "listen": listen, "migrate": migrate or None}
+    config = load_config({**flags, **names, **logs})
     peer_options = read_peer_options(peers, secret_file, worker_secrets, config.listen.port)
     require_data_folder(config)
     fork_if_init()

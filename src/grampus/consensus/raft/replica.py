@@ -234,10 +234,6 @@ class RaftReplica:
         leads. Raises NotLeader."""
         return await self._forwarder.read_index()
 
-    def keep_log_after(self, index: int | None) -> None:
-        """Keeps the later entries, within the limit for a snapshot. None ends that."""
-        self._ready_loop.snapshots.own_index = index
-
     def removal_reason(self) -> str:
         """Returns why this server is no longer a member, as far as it knows; "" while it is one."""
         return self._state.removal_reason()

@@ -172,15 +172,13 @@ class SnapshotSender:
         #: first check after that; inf before that check.
         self._installing: dict[int, float] = {}
         self._unused_since = 0.0
-        #: The index of a copy that this server makes for itself.
-        self.own_index: int | None = None
 
     @property
     def oldest_index(self) -> int | None:
         """Lowest index of a copy that is made, kept or sent: the log must keep all later entries.
         None if there is no copy."""
         copies = [copy.index for copy in (self._copy, *self._deliveries.values()) if copy]
-        copying = [index for index in (self._copying_index, self.own_index) if index is not None]
+        copying = [] if self._copying_index is None else [self._copying_index]
         return min([*copies, *copying], default=None)
 
     def pop_new_copy(self) -> LedgerCopy | None:

@@ -11,9 +11,9 @@ from __future__ import annotations
 import base64
 import shutil
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
-import msgspec
 from msgspec import Struct
 
 from grampus.consensus.members import Members
@@ -22,22 +22,24 @@ from grampus.consensus.raft.snapshots import LEDGER_FILE, install_ledger
 from grampus.consensus.single_node.replica import SingleNodeReplica
 from grampus.domain.cluster.history import REVISIONS_PER_HISTORY
 from grampus.domain.cluster.member import Member
-from grampus.errors import Diverged, Refused
+from grampus.errors import Diverged, FolderError, Refused
 from grampus.ledger import versions
-from grampus.ledger.apply_versions import CHECKSUM_VERSION
 from grampus.ledger.commands import RaiseVersion, encode_command
+from grampus.ledger.header import read_header
 from grampus.ledger.ledger import Ledger
+from grampus.ledger.migrations.old_files import copy_migrated
 from grampus.ledger.runs.queries.workers.worker_sessions import newest_worker_name
 from grampus.server.repair.files import FACTS_FILE, SPARE_FILE
 from grampus.server.repair.ledger_care import ledger_file, read_facts
+from grampus.server.repair.migration import apply_whole_log, keep_before_upgrade, migrate_node
 from grampus.storage.generation import Generation
+from grampus.storage.sqlite import Database
 from grampus.storage.sqlite.errors import Damaged
 from grampus.storage.wal.disk import Disk
 from grampus.storage.wal.log import DurableLog
-from grampus.storage.wal.record import NORMAL, HardState
+from grampus.storage.wal.record import HardState
 
 Prepare = Callable[[Ledger], None]
-_DECODER = msgspec.msgpack.Decoder(list[bytes])
 
 
 class FolderState(Struct, frozen=True):
@@ -74,26 +76,18 @@ def raft_id(node: str) -> int:
 def read_folder_state(folder: Path) -> FolderState | None:
     """Returns None if the folder has no ledger yet, or if its ledger belongs to no cluster."""
     generation = Generation.current(folder)
-    path = generation.ledger / LEDGER_FILE
-    if not path.exists():
+    if (header := read_header(generation.ledger / LEDGER_FILE)) is None:
         return None
-    ledger = Ledger(path)
-    try:
-        members = Members.decode(ledger.members)
-        return FolderState(generation, members, ledger.history) if members.servers else None
-    finally:
-        ledger.close()
+    members = Members.decode(header.members)
+    return FolderState(generation, members, header.history) if members.servers else None
 
 
 def read_node_name(folder: Path, node: str) -> str:
     """Returns the name under which `grampus up` last ran in a folder, or ""."""
-    if not (path := Generation.current(folder).ledger / LEDGER_FILE).exists():
+    if read_header(path := Generation.current(folder).ledger / LEDGER_FILE) is None:
         return ""
-    ledger = Ledger(path)
-    try:
-        return newest_worker_name(ledger.database, node)
-    finally:
-        ledger.close()
+    with closing(Database.open(path, readonly=True)) as database:
+        return newest_worker_name(database, node)
 
 
 def read_member_state(folder: Path) -> FolderState | None:
@@ -122,6 +116,7 @@ async def found_cluster(
     Raises Refused if the folder belongs to a cluster. The caller has locked the folder."""
     if read_folder_state(folder) is not None:
         raise Refused(f"{folder} already belongs to a cluster: start it without --init")
+    migrate_node(folder, disk or Disk())
     generation = Generation.current(folder)
     path = generation.ledger / LEDGER_FILE
     if path.exists():
@@ -149,11 +144,9 @@ def inspect_survivor(folder: Path) -> Survivor:
     state = read_folder_state(folder)
     if state is None:
         raise Refused(f"{folder} belongs to no cluster: there is nothing to recover")
-    ledger = Ledger(state.generation.ledger / LEDGER_FILE)
-    try:
-        applied = ledger.applied_index
-    finally:
-        ledger.close()
+    header = read_header(state.generation.ledger / LEDGER_FILE)
+    assert header is not None
+    applied = header.applied_index
     log = DurableLog.open(state.generation.log)
     try:
         log.check_continues(applied)
@@ -230,16 +223,19 @@ def _install_ledger(
     temporary.mkdir(mode=0o700)
     copy = temporary / LEDGER_FILE
     term = _log_term(generation)
-    if source is not None:
-        before = Ledger(source)
-        try:
-            before.snapshot(copy)
-        finally:
-            before.close()
-    ledger = Ledger(copy, checksums=version >= CHECKSUM_VERSION)
-    try:
+    header = None if source is None else read_header(source)
+    if source is not None and header is not None:
+        copy_migrated(source, copy)
         if rest is not None:
-            _catch_up(ledger, rest)
+            try:
+                apply_whole_log(rest, copy, header)
+            except FolderError:
+                shutil.rmtree(temporary)
+                raise
+            if header.is_old:
+                keep_before_upgrade(rest, disk or Disk())
+    ledger = Ledger(copy, checksums=True)
+    try:
         if ledger.applied_index == 0:
             # Raft starts after the entry of the snapshot, so there must be one.
             ledger.apply(1, 1, [encode_command(RaiseVersion(0, version))])
@@ -266,22 +262,6 @@ def _only_member(me: Member, before: Members) -> Members:
         removed=tuple(id for id in before.removed if id != me.id),
         removed_keys=tuple(key for key in before.removed_keys if key != me.key),
     )
-
-
-def _catch_up(ledger: Ledger, generation: Generation) -> None:
-    """Applies the log entries that the ledger does not contain yet. Changes of members are skipped,
-    because the member list is replaced next."""
-    log = DurableLog.open(generation.log)
-    try:
-        log.check_continues(ledger.applied_index)
-        for entry in log.entries(ledger.applied_index + 1):
-            if entry.change == NORMAL:
-                commands = _DECODER.decode(entry.payload) if entry.payload else []
-                ledger.apply(entry.index, entry.term, commands)
-            else:
-                ledger.apply_members(entry.index, entry.term, ledger.members)
-    finally:
-        log.close()
 
 
 def _log_term(generation: Generation) -> int:

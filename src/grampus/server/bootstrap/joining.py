@@ -23,9 +23,11 @@ from grampus.errors import (
     ProtocolError,
     ServerUnreachable,
     UsageError,
+    VersionMismatch,
     first_error,
 )
 from grampus.ledger import versions
+from grampus.ledger.migrations.old_files import release_of
 from grampus.protocol import (
     CONTROL_FRAME,
     HELLO_TIMEOUT,
@@ -33,6 +35,7 @@ from grampus.protocol import (
     ClusterResponse,
     Goodbye,
     Message,
+    Welcome,
     accept_welcome,
 )
 from grampus.rpc.address import names_of
@@ -129,4 +132,9 @@ async def ask_server(
 def _accept(answer: Message) -> int:
     if isinstance(answer, Goodbye):
         raise FolderError(f"the cluster refuses this server: {explain_refusal(answer.reason)}")
+    if isinstance(answer, Welcome) and 0 < answer.apply < versions.OLDEST_APPLIED:
+        raise VersionMismatch(
+            f"the cluster runs Grampus {release_of(answer.apply)}, which is too old for this"
+            " server: upgrade the cluster first, or join with its release"
+        )
     return accept_welcome(CONTROL_FRAME, "the cluster refuses this server")(answer)

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import ssl
+from collections.abc import Sequence
 
 from grampus.config import Listen
 from grampus.consensus.members import Members
 from grampus.domain.cluster.member import Member
 from grampus.errors import GrampusError
-from grampus.protocol import CONTROL_FRAME, Message
+from grampus.protocol import CONTROL_FRAME, Goodbye, Message
 from grampus.rpc.client import ResponsesOnly, connect
 from grampus.rpc.wire.calls import ConnectionLost
 from grampus.rpc.wire.codec import Codec
@@ -32,12 +33,19 @@ async def find_live_servers(folder: DataFolder, me: Member, members: Members) ->
     the same time. Raises the errors of `open_or_join`."""
     identity = await open_or_join(folder, Listen(me.host, me.port), me.name, StartOptions(), 0)
     others = sorted((m for m in members.servers if m.id != me.id), key=lambda m: m.name)
-    answers = await asyncio.gather(*(_is_live(identity, each) for each in others))
-    return [each for each, is_live in zip(others, answers, strict=True) if is_live]
+    answers = await ask_members(identity, others)
+    return [each for each, answer in answers.items() if answer is not None]
 
 
-async def _is_live(identity: ServerIdentity, member: Member) -> bool:
-    """Returns True if a server answers at the address of the member."""
+async def ask_members(
+    identity: ServerIdentity, members: Sequence[Member]
+) -> dict[Member, Message | None]:
+    """Returns what each member answers to a Hello, or None if no server runs at its address."""
+    answers = await asyncio.gather(*(_ask(identity, each) for each in members))
+    return dict(zip(members, answers, strict=True))
+
+
+async def _ask(identity: ServerIdentity, member: Member) -> Message | None:
     answers: list[Message] = []
 
     def accept_any(answer: Message) -> int:
@@ -52,8 +60,10 @@ async def _is_live(identity: ServerIdentity, member: Member) -> bool:
                 tls=identity.tls(),
             )  # fmt: skip
         except GrampusError as error:
+            if answers:
+                return answers[0]
             # A server also runs if TLS fails, as with an expired certificate or a wrong clock.
-            return bool(answers) or isinstance(error.__cause__, _SERVER_ERRORS)
+            return Goodbye(str(error)) if isinstance(error.__cause__, _SERVER_ERRORS) else None
         connection.close("the check is finished")
         await connection.wait_closed()
-    return True
+    return answers[0]

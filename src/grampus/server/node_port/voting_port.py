@@ -42,16 +42,7 @@ class VotingPort:
     def greet(
         self, hello: Message, peer: str, subject: Subject | None
     ) -> tuple[Message, bool, int]:
-        if not isinstance(hello, Hello):
-            return Goodbye("the first message must be Hello"), False, 0
-        if hello.lane == KEYS or hello.role == JOIN:
-            # These give up after a refusal, but try the next server after a lost connection.
-            return Welcome(PROTOCOL_VERSION, "", hello.cluster), True, HELLO_FRAME
-        if not _is_peer(hello):
-            return Goodbye(_REPAIRING), False, 0
-        if reason := version_mismatch_reason(hello.version) or self._refusal(hello, subject):
-            return Goodbye(reason), False, 0
-        return self._peers.greet(hello, subject)
+        return greet_without_ledger(hello, subject, self._refusal, self._peers.greet)
 
     def on_opened(self, connection: Peer) -> None:
         if _is_peer(connection.greeting):
@@ -81,6 +72,25 @@ class VotingPort:
 
     def on_closed(self, connection: Peer, reason: str) -> None:
         self._peers.on_closed(connection)
+
+
+def greet_without_ledger(
+    hello: Message,
+    subject: Subject | None,
+    refusal: Callable[[Hello, Subject | None], str],
+    greet_peer: Callable[[Hello, Subject | None], tuple[Message, bool, int]],
+) -> tuple[Message, bool, int]:
+    """Leaves the other servers to `greet_peer`. Anybody else is refused, or has to be closed."""
+    if not isinstance(hello, Hello):
+        return Goodbye("the first message must be Hello"), False, 0
+    if hello.lane == KEYS or hello.role == JOIN:
+        # These give up after a refusal, but try the next server after a lost connection.
+        return Welcome(PROTOCOL_VERSION, "", hello.cluster), True, HELLO_FRAME
+    if not _is_peer(hello):
+        return Goodbye(_REPAIRING), False, 0
+    if reason := version_mismatch_reason(hello.version) or refusal(hello, subject):
+        return Goodbye(reason), False, 0
+    return greet_peer(hello, subject)
 
 
 def _is_peer(hello: object) -> TypeGuard[Hello]:

@@ -19,8 +19,8 @@ from msgspec.structs import replace
 from grampus.consensus.members import Members
 from grampus.consensus.raft.snapshots import LEDGER_FILE
 from grampus.errors import Diverged
-from grampus.ledger.apply_versions import CHECKSUM_VERSION
 from grampus.ledger.ledger import Ledger
+from grampus.ledger.versions import OLDEST_APPLIED
 from grampus.server.repair.files import FACTS_FILE, begin_repair, read_record, write_record
 from grampus.storage.damage_notes import read_damage, record_damage, record_repair
 from grampus.storage.data_folder import raise_format
@@ -128,7 +128,7 @@ class LedgerCare:
             return None
         with closing(DurableLog.open(generation.log, disk=self._disk)) as durable_log:
             base = durable_log.first_index - 1
-        if facts.index < base and facts.apply_version < CHECKSUM_VERSION:
+        if facts.index < base and facts.apply_version < OLDEST_APPLIED:
             raise _unknown_members(facts.damage)  # An earlier release may have changed them.
         return replace(facts, index=max(facts.index, base))
 

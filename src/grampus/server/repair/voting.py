@@ -20,7 +20,7 @@ from grampus.consensus.raft.replica import RaftReplica
 from grampus.consensus.raft.snapshots import RECEIVED_FILE, SnapshotReceiver
 from grampus.errors import GrampusError, NotLeader, Refused
 from grampus.protocol import GetLedger, LedgerPiece
-from grampus.protocol.vitals import CHECKED, DAMAGED, MIGRATING, UNCHECKED
+from grampus.protocol.vitals import DAMAGED
 from grampus.server.repair.ledger_care import LedgerFacts
 from grampus.server.repair.ledger_switch import LedgerReady
 from grampus.server.repair.lending import KEPT_S
@@ -126,12 +126,11 @@ class LedgerRepair:
             await asyncio.sleep(4 * POLL_S if obstacles else POLL_S)
 
     def _sources(self) -> list[tuple[int, str]]:
-        """Returns the ids and names of the servers to ask, the most trustworthy first."""
+        """Returns the ids and names of the servers that have a ledger."""
         return [
             (member.id, member.name)
-            for state in (CHECKED, MIGRATING, UNCHECKED)
             for member in self._replica.members.servers
-            if self._peers.vitals.ledger_of(member.id) == state
+            if self._peers.vitals.ledger_of(member.id) not in ("", DAMAGED)
         ]
 
     async def _fetch_from(self, id: int) -> int:

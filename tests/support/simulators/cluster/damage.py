@@ -1,7 +1,5 @@
 """The simulation of a cluster, with disks that also damage ledgers and logs.
 
-The ledgers begin without checksums, so their migration meets the other faults too.
-
 `python -m tests.support.simulators.cluster.damage --seed N` runs one seed.
 """
 
@@ -9,8 +7,7 @@ from __future__ import annotations
 
 import random
 import sys
-from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import AbstractContextManager, closing
 from pathlib import Path
 from unittest.mock import patch
 
@@ -18,8 +15,7 @@ from msgspec.structs import replace
 
 from grampus.consensus.raft.snapshots import LEDGER_FILE
 from grampus.ledger.versions import OLDEST_APPLIED
-from grampus.server.maintenance import checksum_migration
-from grampus.server.repair import files, ledger_care
+from grampus.server.repair import files
 from grampus.storage.generation import Generation
 from grampus.storage.wal.log import DurableLog
 from grampus.storage.wal.record import LogCorrupt
@@ -34,21 +30,8 @@ from tests.support.simulators.world.seed_runner import Outcome, play, report
 MODULE = "tests.support.simulators.cluster.damage"
 
 
-@contextmanager
-def early_checksums(delay_s: float = 0.5) -> Iterator[None]:
-    """Allows checksums at the first apply version, whose ledgers are the cheapest."""
-    with (
-        patch.multiple(
-            checksum_migration,
-            CHECKSUM_VERSION=OLDEST_APPLIED,
-            DELAY_S=delay_s,
-            RETRY_S=5.0,
-            POLL_S=0.3,
-        ),
-        patch.object(ledger_care, "CHECKSUM_VERSION", OLDEST_APPLIED),
-        patch.object(files, "MAX_REPAIRS", 100),
-    ):
-        yield
+def unlimited_repairs() -> AbstractContextManager[int]:
+    return patch.object(files, "MAX_REPAIRS", 100)
 
 
 def is_harmed(machine: SimMachine) -> bool:
@@ -75,7 +58,7 @@ class DamagedCluster(SimCluster):
         self._scrubbed_at = 0.0
 
     def run(self) -> None:
-        with early_checksums():
+        with unlimited_repairs():
             super().run()
 
     def _cause_faults(self) -> None:
@@ -133,10 +116,6 @@ class DamagedCluster(SimCluster):
         return super().check_invariants()
 
     def find_unfinished(self) -> str:
-        for server in self.running_servers():
-            is_voter = server.replica and server.replica.id in server.replica.members.voters
-            if is_voter and server.ledger and not server.ledger.database.has_checksums:
-                return f"the ledger of {server.name} has no checksums"
         if self.world.time < self._scrubbed_at:
             return "the last damage may not be found yet"
         return super().find_unfinished()

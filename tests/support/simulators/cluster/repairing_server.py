@@ -1,4 +1,4 @@
-"""Runs a simulated server that adds checksums to its ledger, scrubs it and repairs it."""
+"""Runs a simulated server that scrubs its ledger and repairs it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from grampus.consensus.raft.snapshots import LEDGER_FILE
 from grampus.errors import Diverged, first_error
 from grampus.ledger.results import decode_answers, encode_answers
 from grampus.protocol import Hello
-from grampus.server.maintenance.checksum_migration import ChecksumMigration
+from grampus.protocol.vitals import CHECKED
 from grampus.server.maintenance.ledger_audit import Audit
 from grampus.server.node_port.peer_handler import PeerHandler
 from grampus.server.node_port.voting_port import VotingPort
@@ -53,7 +53,7 @@ class RepairingServer(SimServer):
             await (super()._serve() if facts is None else self._vote(generation, facts))
         except LedgerReady as ready:
             ready.install(machine.disk)
-            self._count("ledger migrated" if facts is None else "ledger repaired")
+            self._count("ledger repaired")
         except (Damaged, Diverged) as error:
             is_expected = machine.harmed_generation == generation.number
             if not (is_expected and self._care.give_up_ledger(error, self._clock.now())):
@@ -77,13 +77,12 @@ class RepairingServer(SimServer):
     ) -> list[Coroutine[Any, Any, None]]:
         audit = ledger.auditor
         assert isinstance(audit, Audit)
-        assert self.membership is not None
         assert self._lender is not None
+        peers.vitals.ledger = CHECKED
         return [
             stop_at_report(generation),
             self._lender.run(),
             audit.compare_copy(peers.is_connected),
-            ChecksumMigration(generation, ledger, replica, peers, audit, self.membership).run(),
             self._scrub(generation),
         ]
 
