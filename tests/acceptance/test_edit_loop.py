@@ -247,11 +247,10 @@ def by_hash():
     assert "can't refer to stored results" in run.reason
 
 
-@pytest.mark.parametrize("format", [1, 2])
-def test_your_working_copy_has_the_shared_code_of_its_project(ground, client, tmp_path, format):
+def test_your_working_copy_has_the_shared_code_of_its_project(ground, client, tmp_path):
     for folder in ("flows", "src"):
         (tmp_path / folder).mkdir()
-    (tmp_path / "grampus.yaml").write_text(f"project: shop\nformat: {format}\n")
+    (tmp_path / "grampus.yaml").write_text("project: shop\nformat: 3\nworkflows: [flows]\n")
     (tmp_path / "src/rates.py").write_text("RATE = 0")
     text = "import rates" + SALES.replace("DIVISOR", "rates.RATE").replace("sales", "shop")
     (tmp_path / "flows/shop.py").write_text(text)

@@ -1,5 +1,6 @@
 """From `grampus init` to deployments, differences and rollbacks."""
 
+import io
 import json
 import subprocess
 import sys
@@ -7,8 +8,16 @@ from pathlib import Path
 
 import pytest
 from cli_node import caller, found
+from msgspec import Raw
+from msgspec.structs import replace
 
+from grampus.ids import content_hash
 from grampus.sdk.client import Client
+from grampus.sdk.loading.bundle import pack
+from grampus.sdk.loading.load import load
+from grampus.sdk.loading.missing_code import files_of
+from grampus.sdk.publishing.server import Server
+from tests.support.samples.checkouts import write_files
 
 PLAIN = "workflow: {}\ntasks: {{a: {{shell: x}}}}\n"
 
@@ -126,13 +135,78 @@ def test_a_folder_is_read_recursively_only_as_a_project(grampus):
     Path("grampus.yaml").unlink()
     Path("top.yaml").write_text(PLAIN.format("top"))
     assert [x["name"] for x in json.loads(grampus("workflow apply . -o json"))] == ["top"]
-    assert "--source" in grampus("workflow apply . --prune", 2)
-    assert "grampus init" in grampus("deploy", 2)
-    done = grampus("workflow apply . --source shop -o json")
+    for line in ("workflow apply . --prune", "deploy", "workflow apply . --source shop"):
+        assert "grampus init" in grampus(line, 2)
+    grampus("init")
+    done = grampus("workflow apply . -o json")
     assert changes(done) == {"orders": "new", "top": "files"}
     refusal = grampus("deploy --source other", 4)
     assert "--take-over" in refusal
     assert "To keep both, rename this one" in refusal
+
+
+EARLIER_FILES = {
+    "flows/etl.py": "from grampus import task, workflow\n@task\ndef a(): pass\n"
+    "@workflow(include=['*.sql'])\ndef etl(): a()\n",
+    "flows/load.yaml": "workflow: load\ninclude: [conf.ini]\ntasks: {a: {shell: x}}",
+    "flows/a.sql": "", "flows/conf.ini": "",
+}  # fmt: skip
+
+
+def deploy_as_before(folder, extra=()):
+    """Deploys bundles that have only the files which each workflow names, and `extra`."""
+    write_files(folder, EARLIER_FILES)
+    items = []
+    with Client() as client:
+        server = Server(client._transport)
+        for file in ("flows/etl.py", "flows/load.yaml"):
+            (loaded,) = load(folder / file)
+            paths = [folder / "flows" / name for name in files_of(loaded.bundle)]
+            more = dict.fromkeys(extra, b"x")
+            bundle, _ = pack(folder / "flows", paths, loaded.source, generated=more)
+            workflow = replace(loaded.workflow, bundle=content_hash(bundle))
+            server.store_bundles([replace(loaded, bundle=bundle)])
+            items.append({"definition": Raw(workflow.content()), "file": file})
+        server.api.post("/deployments", dict, {"source": "old", "items": items})
+    project = {"grampus.yaml": "project: old\nformat: 3\nworkflows: [flows]"}
+    write_files(folder, project | {"payroll.csv": "", "conf.ini": "private"})
+
+
+@pytest.mark.parametrize("extra", [(), ("grampus.yaml",)], ids=["plain", "with its project file"])
+def test_files_that_were_left_out_are_not_uploaded_unasked(grampus, tmp_path, monkeypatch, extra):
+    deploy_as_before(old := tmp_path / "old", extra)
+    monkeypatch.chdir(old)
+    for line in (
+        "deploy", "deploy --dry-run", "workflow apply flows/etl.py", "workflow apply flows",
+        "workflow diff flows/load.yaml", "run start flows/load.yaml --trial",
+    ):  # fmt: skip
+        refusal = grampus(line, 4)
+        assert "These are new:\n  conf.ini\n  payroll.csv\nList private" in refusal
+        assert "--yes" in refusal
+    with Client() as client:
+        assert not Server(client._transport).has_bundle(load(old)[0].workflow.bundle)
+    Path(".grampusignore").write_text("payroll.csv\n/conf.ini\n.grampusignore")
+    grampus("deploy --dry-run")
+    Path(".grampusignore").unlink()
+    grampus("deploy --yes")
+    Path("later.csv").write_text("")
+    grampus("workflow apply flows/etl.py")
+    Path("latest.csv").write_text("")
+    grampus("deploy")
+
+
+def test_a_terminal_asks_about_new_files(grampus, tmp_path, monkeypatch):
+    deploy_as_before(old := tmp_path / "old")
+    monkeypatch.chdir(old)
+    monkeypatch.setattr(sys, "stdin", io.StringIO("n\ny\n"))
+    for stream in (sys.stdin, sys.stderr):
+        monkeypatch.setattr(stream, "isatty", lambda: True)
+    assert "  payroll.csv\n" in grampus("deploy", 130)
+    assert "Send them?" in grampus("deploy")
+    Path("flows/etl.py").unlink()
+    grampus("deploy --prune --yes")
+    Path("later.csv").write_text("")
+    assert "Send them?" not in grampus("deploy")
 
 
 def test_init_overwrites_nothing_and_its_test_passes(grampus):

@@ -31,9 +31,10 @@ def grampus(tmp_path, monkeypatch, capsys, india):
     (project := tmp_path / "shop").mkdir()
     for name in ("load", "report"):
         (project / f"{name}.yaml").write_text(FLOW.format(name))
+    (project / "grampus.yaml").write_text("project: shop\nformat: 3\nworkflows: [.]\n")
     with found(tmp_path, monkeypatch):
         call = caller(capsys)
-        assert call("deploy", str(project), "--source", "shop")[0] == 0
+        assert call("deploy", str(project))[0] == 0
         yield call
 
 

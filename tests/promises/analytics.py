@@ -17,7 +17,7 @@ from tests.support.waiting import until
 BUCKET = "/proc/self/cwd/bucket"
 LARGE = b"krill " * 200_000
 PROJECT = {
-    "grampus.yaml": "project: analytics\nformat: 2\nworkflows: [teams]\nparts: [teams/*]\n",
+    "grampus.yaml": "project: analytics\nformat: 3\nworkflows: [teams]\nparts: [teams/*]\n",
     "shared/__init__.py": "",
     "shared/money.py": "def euros(cents):\n    return f'{cents / 100:.2f} EUR'\n",
     "teams/finance/prices.txt": "1250\n99\n",

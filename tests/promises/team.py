@@ -43,7 +43,7 @@ def log_in(client: Client, **body: str) -> httpx.Response:
 
 def write_project(ground: Ground):
     (ground.folder / "lab").mkdir(exist_ok=True)
-    ground.write("lab/grampus.yaml", "project: lab\n")
+    ground.write("lab/grampus.yaml", "project: lab\nformat: 3\nworkflows: [.]\n")
     return ground.write("lab/train.yaml", PROJECT).parent
 
 

@@ -48,7 +48,8 @@ Confirmed = Annotated[
         "--yes",
         "-y",
         help="Deploy even an older commit; prune even more than half of the project, or what"
-        " other workflows depend on. Don't ask before writing another project's dataset.",
+        " other workflows depend on. Don't ask before writing another project's dataset, or"
+        " before sending files that earlier deployments left out.",
     ),
 ]
 
@@ -107,6 +108,7 @@ def deploy(
     if rollback and (strict or skip_refused):
         raise UsageError("--rollback reads no files: leave out --strict and --skip-refused")
     limit = parse_timeout(timeout) / 1000
+    can_ask = not yes and sys.stdin.isatty() and sys.stderr.isatty()
     here = Path(os.getcwd())
     root = folder or max(filter(None, (find_root(here), find_airflow_root(here))), default=".")
     # The user's modules may print while they are imported. That is not output of the command.
@@ -124,7 +126,8 @@ def deploy(
                 yes=yes,
                 skip_refused=skip_refused,
                 progress=lambda text: note(escape(text)),
-                on_joining=_ask if not yes and sys.stdin.isatty() and sys.stderr.isatty() else None,
+                on_joining=_ask if can_ask else None,
+                on_new_files=_ask_about_files if can_ask else None,
             )
     for text in result.notes:
         note(labeled(escape(text)))
@@ -144,6 +147,13 @@ def _ask(plan: Deployment) -> None:
 
     warn_of_joining(plan)
     confirm("Deploy anyway?", yes=False)
+
+
+def _ask_about_files(names: list[str]) -> None:
+    from grampus.sdk.publishing.new_files import describe_new_files
+
+    note(describe_new_files([escape(name) for name in names]))
+    confirm("Send them?", yes=False)
 
 
 def _wait_for_services(connect: Connect, result: Deployment, timeout: float) -> None:

@@ -10,7 +10,6 @@ from dataclasses import replace
 from typing import Any
 
 import msgspec
-from msgspec import Struct
 
 from grampus.domain.validation.locations import with_location
 from grampus.errors import (
@@ -39,6 +38,7 @@ from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.loading.project.file import ProjectFile
 from grampus.sdk.loading.project.tree import Project
 from grampus.sdk.publishing.code_checks import check_code
+from grampus.sdk.publishing.new_files import find_new_files
 from grampus.sdk.publishing.notebook_params import with_written_params
 from grampus.sdk.publishing.refusals import NOTHING, locate_items, refusal, with_outcome
 from grampus.sdk.publishing.server import Server
@@ -48,18 +48,6 @@ from grampus.system.project_root import find_root
 #: How many definitions a busy server checks and compares in a second.
 _ITEMS_PER_S = 20
 _SETTING = re.compile(r"(pools|alerts)[.\[](\d+)")
-
-
-class _Member(Struct):
-    name: str
-    file: str
-    bundle: str | None
-
-
-class _Source(Struct):
-    number: int
-    commit: str
-    members: list[_Member]
 
 
 def deploy(
@@ -72,12 +60,13 @@ def deploy(
     confirmed: bool,
     skip_refused: bool,
     load_dags: Callable[[Mapping[str, str | None]], Dags],
+    on_new_files: Callable[[list[str]], object],
     on_joining: Callable[[Deployment], object] | None = None,
 ) -> Deployment:
     """See `Client.deploy`."""
     file, git_notes = project.file, check_repository(project.root)
     # Before the files are read, so that a deployment that finishes meanwhile is noticed.
-    source = Server(transport).api.get(f"/sources/{file.name}", _Source)
+    source = Server(transport).source(file.name)
     checkout = read_checkout(project.root)
     try:
         loaded, dags = load_project(project), Dags()
@@ -107,6 +96,12 @@ def deploy(
     }  # fmt: skip
     files = [_as_text(project.name_of(each.source)) for each in loaded]
     stored = {each.bundle for each in source.members}
+    changed = [each for each in loaded if each.project and each.workflow.bundle not in stored]
+    if changed and not confirmed:
+        with suppress(Forbidden):  # A token may be limited to deploying.
+            if new := find_new_files(Server(transport), project.root, source.members, changed):
+                on_new_files(new)
+    loaded = [msgspec.structs.replace(each, project=None) for each in loaded]  # Don't check again.
     if on_joining and not dry_run and any(t.writes for x in loaded for t in x.workflow.tasks):
         with suppress(Forbidden):  # A token may be limited to deploying.
             plan = _send(transport, loaded, files, options, True, stored, file)

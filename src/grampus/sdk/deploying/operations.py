@@ -41,6 +41,7 @@ class DeploymentOperations(WorkflowOperations):
         skip_refused: bool = False,
         progress: Callable[[str], None] | None = None,
         on_joining: Callable[[Deployment], object] | None = None,
+        on_new_files: Callable[[list[str]], object] | None = None,
     ) -> Deployment:
         """Deploys the project whose root is `folder`: all of it, or nothing.
 
@@ -48,21 +49,26 @@ class DeploymentOperations(WorkflowOperations):
         `dry_run`: returns the plan with the differences, and changes nothing.
         `prune`: deletes what the project has deployed and no longer declares.
         `take_over`: accepts workflows that belong to another project.
-        `yes`: deploys an older commit, and prunes even where that looks like a mistake.
+        `yes`: deploys an older commit, prunes even where that looks like a mistake, and sends new
+            files without calling `on_new_files`.
         `skip_refused`: leaves out the Airflow DAGs that can't be deployed.
         `progress`: is called with messages while a worker reads Airflow DAGs.
         `on_joining`: is first called with the plan, if a workflow would begin to write a dataset
             that another project writes. To stop the deployment, raise an exception.
+        `on_new_files`: is first called with the files that would be uploaded for the first time, if
+            the project's last deployment sent only some of its files. Default: refuse them.
         Raises InvalidInput or Refused."""
         from grampus.sdk.deploying.airflow.dags import DagReader
         from grampus.sdk.deploying.deploy import deploy
         from grampus.sdk.deploying.reading import open_project
+        from grampus.sdk.publishing.new_files import refuse_new_files
 
         project = open_project(Path(folder), source)
         reader = DagReader(self._transport, self._started)
         return deploy(
             self._transport, project, dry_run=dry_run, prune=prune, take_over=take_over,
             confirmed=yes, skip_refused=skip_refused, on_joining=on_joining,
+            on_new_files=on_new_files or refuse_new_files,
             load_dags=lambda known: reader.load(project, progress or (lambda text: None), known),
         )  # fmt: skip
 

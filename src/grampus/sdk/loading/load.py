@@ -28,7 +28,7 @@ from grampus.sdk.loading.dataset_folders import check_dataset_folders
 from grampus.sdk.loading.declaring import FILE_LIMIT, SUFFIXES, may_declare_workflow
 from grampus.sdk.loading.left_out import left_out, paths_above
 from grampus.sdk.loading.loaded import Loaded as Loaded  # Others import it from here.
-from grampus.sdk.loading.loaded import is_within, link_started
+from grampus.sdk.loading.loaded import ProjectName, is_within, link_started
 from grampus.sdk.loading.module_flows import declaring_files, flows_of
 from grampus.sdk.loading.modules import importing, run_file
 from grampus.sdk.loading.named_files import add_named_files
@@ -186,6 +186,7 @@ def _with_whole_project(
     notes = [*read.all_notes(needed), *whole.notes(needed.sent())]
     read = msgspec.structs.replace(read, workflow=workflow)
     loaded = _loaded(read, bundle, path, notes, whole.digests)
+    loaded = msgspec.structs.replace(loaded, project=ProjectName(project.file.name, project.root))
     return loaded, [*read.file_problems(needed), *wrong]
 
 

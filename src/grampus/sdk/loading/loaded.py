@@ -19,6 +19,11 @@ from grampus.system.text_files import display_path
 _MAX_DEPTH = 100
 
 
+class ProjectName(Struct, frozen=True):
+    name: str
+    root: Path
+
+
 class Loaded(Struct, frozen=True):
     """A workflow or service that can be applied, with its files."""
 
@@ -45,6 +50,8 @@ class Loaded(Struct, frozen=True):
     #: By name: the user's file that declares each workflow whose function it starts. Unlike
     #: `starts`, this includes imported workflows.
     declared_in: dict[str, Path] = {}
+    #: The project whose files `bundle` has.
+    project: ProjectName | None = None
 
     def is_installed(self, module: str) -> bool:
         return is_within(module, self.installed)

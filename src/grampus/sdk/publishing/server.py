@@ -21,6 +21,7 @@ from grampus.sdk.http.documents import API, Documents
 from grampus.sdk.http.naming import segment
 from grampus.sdk.http.versions import UPGRADE, cluster_version, needing
 from grampus.sdk.loading.loaded import Loaded
+from grampus.sdk.publishing.new_files import check_unconfirmed
 from grampus.sdk.publishing.refusals import NOTHING, refusal, with_outcome
 
 
@@ -30,6 +31,20 @@ class _AllApplied(Struct):
 
 class _Bundle(Struct):
     files: list[str]
+
+
+class Member(Struct):
+    name: str
+    file: str
+    bundle: str | None
+
+
+class Source(Struct):
+    """What a project has deployed."""
+
+    number: int
+    commit: str
+    members: list[Member]
 
 
 def needing_features(api: Documents, workflow: Workflow) -> AbstractContextManager[None]:
@@ -49,14 +64,21 @@ class Server:
     def bundle_files(self, hash: str) -> list[str]:
         return self.api.get(f"/bundles/{hash}/files", _Bundle).files
 
-    def store_bundles(self, loaded: Iterable[Loaded]) -> None:
-        """Uploads the bundles that the server does not have yet."""
-        for bundle in dict.fromkeys(each.bundle for each in loaded):
-            if bundle is not None and not self.has_bundle(hash := ids.content_hash(bundle)):
-                from grampus.http_client.transfers import upload
+    def source(self, name: str) -> Source:
+        return self.api.get(f"/sources/{name}", Source)
 
-                on_sent = partial(self._transport.on_upload, len(bundle))
-                upload(self._transport, f"{API}/bundles/{hash}", bundle, on_sent)
+    def store_bundles(self, loaded: Iterable[Loaded]) -> None:
+        """Uploads the bundles that the server does not have yet. Raises Refused if they have files
+        that a deployment has to ask about first."""
+        by_bundle = {each.bundle: each for each in loaded if each.bundle is not None}
+        hashes = {bundle: ids.content_hash(bundle) for bundle in by_bundle}
+        missing = [bundle for bundle, hash in hashes.items() if not self.has_bundle(hash)]
+        check_unconfirmed(self, [by_bundle[bundle] for bundle in missing])
+        for bundle in missing:
+            from grampus.http_client.transfers import upload
+
+            on_sent = partial(self._transport.on_upload, len(bundle))
+            upload(self._transport, f"{API}/bundles/{hashes[bundle]}", bundle, on_sent)
 
     def find_workflow(self, name: str) -> WorkflowInfo | None:
         """Returns the newest version of a workflow or service."""
