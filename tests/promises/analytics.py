@@ -209,10 +209,10 @@ def evict_large_blobs(folder):
             path.unlink()
 
 
-def check_analytics(client, ground, *, is_restored, can_suspend):
+def check_analytics(client, ground, *, is_restored):
     check_large_result(client, is_restored)
-    check_project(client, ground, can_suspend)
     check_cache(client, is_restored)
+    check_project(client, ground)
     check_dynamic_run(client, ground)
     check_dag(client)
     check_experiment(client)
@@ -227,14 +227,13 @@ def check_large_result(client, is_restored):
     assert client.result(succeeded(client, run), "measure") == len(LARGE)
 
 
-def check_project(client, ground, can_suspend):
-    """The stored bundle runs, and the same files make no new versions. Only the dynamic workflow
-    of 0.2.0 gets one, because its released version must never be suspended."""
+def check_project(client, ground):
+    """The stored bundle runs, and the project can be deployed again in format 3."""
     run = succeeded(client, client.submit("revenue"))
     assert client.result(run, "total") == "13.49 EUR"
     deployed = client.deploy(write_files(ground.folder / "analytics", PROJECT))
     versions = {each.name: each.version for each in deployed.items}
-    assert versions == {"revenue": 1, "sample": 1, "tune": 1 if can_suspend else 2}, versions
+    assert versions == {"revenue": 2, "sample": 2, "tune": 2}, versions
 
 
 def check_cache(client, is_restored):

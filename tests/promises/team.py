@@ -87,7 +87,11 @@ def check_team(client: Client, ground: Ground, *, has_logs: bool = True) -> None
     check_credentials(client)
     project = write_project(ground)
     assert client.version_origin("lab_train", 1).source == "lab"
-    assert [(each.change, each.version) for each in client.deploy(project).items] == [("same", 1)]
+    (private := project / "notes.txt").write_text("")
+    with pytest.raises(Refused, match=r"These are new:\n  notes\.txt\n"):
+        client.deploy(project)
+    private.unlink()
+    assert [each.version for each in client.deploy(project).items] == [2]
     with pytest.raises(Refused, match="belongs to the source lab"):
         client.deploy(project, source="other")
 

@@ -107,8 +107,7 @@ def check_all(release: str, client: Client, ground: Ground, *, is_restored: bool
     if release not in WITHOUT_TEAM:
         check_team(client, ground, has_logs=not is_restored)
     if release not in WITHOUT_ANALYTICS:
-        can_suspend = release not in WITHOUT_PRODUCTION
-        check_analytics(client, ground, is_restored=is_restored, can_suspend=can_suspend)
+        check_analytics(client, ground, is_restored=is_restored)
     if release not in WITHOUT_PRODUCTION:
         check_production(client)
     if release not in WITHOUT_LASTING_DATA:
@@ -149,15 +148,13 @@ def check_what_was_there(client: Client, ground: Ground, has_logs: bool) -> None
     flows = {each.name: each for each in client.workflows()}
     assert flows["yearly"].paused
     assert client.next_ticks("yearly", 1)[0].local.startswith("20")
-    # The same files give the same definitions: nothing new is published.
-    applied = client.apply(ground.write("letters.py", PYTHON))
-    applied += client.apply(ground.write("flows.yaml", YAML))
-    assert {(each.name, each.version, each.created) for each in applied} == {
-        (name, 1, False) for name in by_workflow
-    }
     client.retry(broken.id)
     assert client.wait(broken.id, 60).state == "FAILED"
     assert client.wait(client.submit("letters").id, 60).state == "SUCCEEDED"
+    # The same files can be published again, which gives them today's rules.
+    applied = client.apply(ground.write("letters.py", PYTHON))
+    applied += client.apply(ground.write("flows.yaml", YAML))
+    assert {(each.name, each.version) for each in applied} == {(name, 2) for name in by_workflow}
 
 
 def check_services(client: Client) -> None:
