@@ -2,8 +2,8 @@
 megabytes of similar text.
 
 Rule: only complete texts of `MEDIA_TYPES` are compressed. Streams and downloads pass unchanged and
-without a delay. Starlette's `GZipMiddleware` cannot ensure this before version 1.5, and it does not
-mark the ETag of a compressed answer.
+without a delay. Starlette's `GZipMiddleware` only takes the types to leave out, ignores `q=0`, and
+does not mark the ETag of a compressed answer.
 """
 
 from __future__ import annotations

@@ -61,7 +61,7 @@ def read_event(body: bytes, content_type: str) -> tuple[bytes, Any]:
         value = decode_json(body)
         # `format` keeps numbers as they were written.
         return msgspec.json.format(body, indent=-1), value
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+    except (msgspec.DecodeError, RecursionError) as error:
         text = f"the event is not valid JSON: {error}"
         if body[:1] not in b"{[":
             text += '; send JSON in UTF-8, such as {"text": "…"}, or a form'

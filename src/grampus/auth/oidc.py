@@ -103,7 +103,7 @@ def read_discovery(document: bytes, issuer: str) -> Discovery:
     """Returns the description of the provider `issuer`. Raises ValueError with the reason."""
     try:
         found = msgspec.json.decode(document, type=Discovery)
-    except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
+    except (msgspec.DecodeError, RecursionError) as error:
         raise ValueError(f"its description is not that of an OpenID provider ({error})") from None
     # Some issuers end with a slash, and people type them without it.
     if found.issuer.rstrip("/") != issuer.rstrip("/"):

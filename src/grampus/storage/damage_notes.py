@@ -59,7 +59,7 @@ def read_damage(data: Path) -> list[Damage]:
         return []
     try:
         return msgspec.json.decode(content, type=list[Damage])
-    except (msgspec.MsgspecError, UnicodeDecodeError):
+    except msgspec.MsgspecError:
         return [Damage(int(status.st_mtime * 1000), str(file), str(find_mount(file)), True)]
 
 

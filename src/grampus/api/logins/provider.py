@@ -47,7 +47,7 @@ class _Answer(NamedTuple):
         """The JSON object in the answer; empty if there is none."""
         try:
             return msgspec.json.decode(self.content, type=dict[str, Any])
-        except (msgspec.DecodeError, UnicodeError, RecursionError):
+        except (msgspec.DecodeError, RecursionError):
             return {}
 
 

@@ -21,7 +21,7 @@ async def list_copies(keys: ClusterServer, person: str = "") -> list[CopyReport]
     found = []
     prefix = COPY_KEYS + (f"{person}/".encode() if person else b"")
     for item in (await keys.range(prefix, MAX_KEYS)).items:
-        with suppress(msgspec.MsgspecError, UnicodeDecodeError):
+        with suppress(msgspec.MsgspecError):
             found.append(msgspec.json.decode(item.value, type=CopyReport))
     return [each for each in found if 0 <= each.at < _LATEST]
 
@@ -32,6 +32,6 @@ async def linked_folder(keys: ClusterServer, note: str, person: str) -> LinkedFo
     key = prefix + note.encode()
     for item in reversed((await keys.range(prefix, MAX_KEYS)).items):
         if key.startswith(item.key + b"/"):
-            with suppress(msgspec.MsgspecError, UnicodeDecodeError):
+            with suppress(msgspec.MsgspecError):
                 return msgspec.json.decode(item.value, type=LinkedFolder)
     return None

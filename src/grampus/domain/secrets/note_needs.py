@@ -60,7 +60,7 @@ def read_needs(path: str, content: bytes) -> NoteNeeds:
     InvalidInput if the field has another shape."""
     try:
         notebook = msgspec.json.decode(content.removeprefix(b"\xef\xbb\xbf"), type=_Notebook)
-    except (msgspec.MsgspecError, UnicodeDecodeError):
+    except msgspec.MsgspecError:
         return NoteNeeds()
     try:
         found = msgspec.convert(notebook.metadata.get(_FIELD) or {}, NoteNeeds)

@@ -119,7 +119,7 @@ def route_openai(
     def route(body: bytes) -> Request | Answer:
         try:
             name = msgspec.json.decode(body, type=_Named).model
-        except (msgspec.DecodeError, UnicodeError, RecursionError):
+        except (msgspec.DecodeError, RecursionError):
             return _NO_MODEL
         if isinstance(found := find(name), Answer):
             return found

@@ -95,7 +95,7 @@ def read_capture(path: Path) -> Capture:
         return msgspec.json.decode(path.read_bytes(), type=Capture)
     except OSError as error:
         raise UsageError(f"{path} can't be read: {error.strerror}") from None
-    except (msgspec.DecodeError, UnicodeError) as error:
+    except msgspec.DecodeError as error:
         raise UsageError(f"{path} isn't a complete capture ({error}): take it again") from None
 
 

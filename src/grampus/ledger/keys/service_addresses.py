@@ -70,6 +70,6 @@ def _listed_gateways(db: Database) -> list[str]:
     for (value,) in rows:
         # An admin can write anything here. How deeply a decoder can nest depends on its process.
         if value.count(b"[") + value.count(b"{") <= 20:
-            with suppress(msgspec.MsgspecError, UnicodeError):
+            with suppress(msgspec.MsgspecError):
                 urls.add(msgspec.json.decode(value, type=_Server).gateway)
     return sorted(url for url in urls if 0 < len(url) <= MAX_URL_LENGTH)

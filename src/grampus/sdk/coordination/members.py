@@ -47,7 +47,7 @@ def members_prefix(name: str) -> str:
 
 def member_of(key: str, value: bytes) -> Member:
     """A value is either the address, or a JSON object with an `address` and other fields."""
-    with suppress(msgspec.DecodeError, UnicodeDecodeError):
+    with suppress(msgspec.DecodeError):
         data = msgspec.json.decode(value, type=dict[str, Any])
         return Member(str(data.pop("address", None) or ""), data, key)
     return Member(value.decode(errors="replace"), {}, key)

@@ -82,5 +82,5 @@ def _mount_point(folder: Path) -> Path:
 def _read_notes(shelf: Shelf) -> dict[str, str] | None:
     try:
         return msgspec.json.decode(Path(shelf.data, NOTES).read_bytes(), type=dict[str, str])
-    except (OSError, msgspec.MsgspecError, UnicodeDecodeError):
+    except (OSError, msgspec.MsgspecError):
         return None

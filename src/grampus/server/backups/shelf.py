@@ -87,7 +87,7 @@ class Shelf(Struct, frozen=True):
     def in_bucket(self) -> list[Backup]:
         try:
             return msgspec.json.decode(self._bucket_list.read_bytes(), type=list[Backup])
-        except (OSError, msgspec.MsgspecError, UnicodeDecodeError):
+        except (OSError, msgspec.MsgspecError):
             return []
 
     def note_in_bucket(self, backups: list[Backup]) -> None:

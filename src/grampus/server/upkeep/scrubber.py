@@ -41,7 +41,7 @@ class Scrubber:
         self._job, self._clock, self._on_found = job, clock, on_found
         self._file, self._wake = Path(job.shelf.data, FILE), WakeSignal()
         saved = _Saved()
-        with suppress(OSError, msgspec.MsgspecError, UnicodeDecodeError):
+        with suppress(OSError, msgspec.MsgspecError):
             saved = msgspec.json.decode(self._file.read_bytes(), type=_Saved)
         self.report = saved.report
         self._position = saved.position if saved.position.kind in KINDS else Position()

@@ -84,7 +84,7 @@ def read_params(content: bytes) -> NoteParams | None:
     """Returns None if this is not a notebook of format 4."""
     try:
         found = msgspec.json.decode(content, type=_Notebook)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except (msgspec.DecodeError, RecursionError):
         return None
     code = [each for each in found.cells if each.cell_type == "code"]
     code = [each for each in code if not _has_tag(each, INJECTED)]

@@ -535,7 +535,7 @@ class WardenAttempts:
         """A warm shim has imported a user's code, so it is believed only about its own attempt."""
         try:
             answer: Ended | StillAlive | ProcessExit = self._decode_answer(payload)
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError:
             return None
         if isinstance(answer, ProcessExit):
             return answer if isinstance(slot, RunSlot) else None

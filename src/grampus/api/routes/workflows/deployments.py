@@ -212,7 +212,7 @@ def _read(data: bytes) -> tuple[list[_Item], DeploymentOptions]:
         fields = msgspec.json.decode(data, type=dict[str, Raw])
     except msgspec.ValidationError as error:
         raise InvalidInput([convert_msgspec_error(error, _Item.__struct_fields__)]) from None
-    except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
+    except (msgspec.DecodeError, RecursionError) as error:
         raise HttpProblem("malformed", f"the body is not valid JSON: {error}") from None
     if len(data) - len(fields.pop("items")) > JSON_LIMIT:
         raise HttpProblem("too-large", f"the fields beside `items` have at most {JSON_LIMIT} bytes")

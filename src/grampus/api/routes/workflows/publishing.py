@@ -194,7 +194,7 @@ def _read_batch(data: bytes) -> _Batch:
     except msgspec.ValidationError as error:
         fields = (*_Batch.__struct_fields__, *Item.__struct_fields__)
         raise InvalidInput([convert_msgspec_error(error, fields)]) from None
-    except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
+    except (msgspec.DecodeError, RecursionError) as error:
         raise HttpProblem("malformed", f"the body is not valid JSON: {error}") from None
 
 

@@ -246,7 +246,7 @@ class RunShim(Shim):
                 message = _decode(self._connection.recv(MAX_BYTES))
             except BlockingIOError:
                 return
-            except (OSError, msgspec.DecodeError, UnicodeDecodeError):
+            except (OSError, msgspec.DecodeError):
                 self._disconnect()
                 return
             match message:
