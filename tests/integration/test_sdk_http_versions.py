@@ -71,6 +71,6 @@ def test_only_clients_from_before_the_previous_release_are_refused(tmp_path):
             await root.do("GET", "/workflows", headers=headers)
         for headers in (unnumbered, {"User-Agent": "grampus/9"}):
             answer = await root.send("GET", "/workflows", headers=headers)
-            assert (answer.status_code, "pip install --upgrade" in answer.text) == (409, True)
+            assert (answer.status_code, "install the release" in answer.text) == (409, True)
 
     play(tmp_path, scenario)

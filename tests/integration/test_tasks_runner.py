@@ -243,7 +243,7 @@ def test_an_interpreter_without_grampus_says_what_to_do(bench: Bench, tmp_path: 
         bench.run(Python("m:f"), python="python9")
 
 
-def test_an_interpreter_may_have_an_older_grampus(bench: Bench, tmp_path: Path) -> None:
+def test_an_interpreter_with_too_old_a_grampus_is_named(bench: Bench, tmp_path: Path) -> None:
     """The first release has `runner.main`, but not every module of this one."""
     tasks = tmp_path / "older" / "grampus" / "tasks"
     tasks.mkdir(parents=True)
@@ -252,7 +252,8 @@ def test_an_interpreter_may_have_an_older_grampus(bench: Bench, tmp_path: Path) 
     (tasks / "runner.py").write_text("def main():\n    print('older')\n    return 0\n")
     env = {"PYTHONPATH": str(tmp_path / "older")}
     done = bench.run(Python("m:f"), python=sys.executable, env=env)
-    assert (done.exit, done.stdout, done.stderr) == (0, "older\n", "")
+    assert (done.exit, done.stdout) == (1, "")
+    assert "install grampus in its environment" in done.stderr
 
 
 # HTTP

@@ -29,12 +29,10 @@ from grampus.ledger.keys.limits import check_name
 from grampus.ledger.keys.queries import HistoryPage, Page
 from grampus.ledger.keys.values import KeyValue
 
-PREFIX = LOCKS
-
 
 def queue_prefix(name: str) -> bytes:
     """Returns the common prefix of all places of a lock."""
-    return PREFIX + name.encode() + b"/"
+    return LOCKS + name.encode() + b"/"
 
 
 def place_key(name: str, session: int) -> bytes:

@@ -222,9 +222,8 @@ class Drain(Struct, frozen=True, array_like=True, tag="drain"):
 class Draining(Struct, frozen=True, array_like=True, tag="draining"):
     """Confirms that no more attempts start in the session."""
 
-    #: Number of its live attempts, including those whose `Assign` is still under way. None if
-    #: it is not drained, because the ledger is below apply version 9.
-    attempts: Count | None
+    #: Number of its live attempts, including those whose `Assign` is still under way.
+    attempts: Count
 
 
 class Leave(Struct, frozen=True, array_like=True, tag="leave"):

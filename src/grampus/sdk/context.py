@@ -119,9 +119,9 @@ def context() -> Context:
         spec: dict[str, Any] = {}
         if path := env.get("GRAMPUS_SPEC"):
             spec = json.loads(Path(path).read_bytes())
-        # Programs that a shell task starts have no spec, and older workers set no such variables.
+        # Programs that a shell task starts have no spec.
         tz = env.get("GRAMPUS_TICK_TZ") or str(spec.get("tz", "UTC"))
-        start = env.get("GRAMPUS_TICK_START") or spec.get("tick_start") or env["GRAMPUS_TICK"]
+        start = env.get("GRAMPUS_TICK_START") or env["GRAMPUS_TICK"]
         return Context(
             run=env["GRAMPUS_RUN"],
             workflow=env["GRAMPUS_WORKFLOW"],

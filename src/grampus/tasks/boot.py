@@ -2,8 +2,8 @@
 # can be imported; it is missing when `python=` names another interpreter, which has its own
 # grampus. argv[2] is a module to run instead of the runner, with the arguments after it.
 #
-# Such an interpreter may be old, and so may its grampus. So any Python 3 has to be able to compile
-# this file, and of grampus it needs only `grampus.tasks.runner.main`.
+# Such an interpreter may be old, and its grampus may be the previous release. So any Python 3 has
+# to be able to compile this file, and it imports only what that release has too.
 #
 # multiprocessing runs this file again, as `__mp_main__` and with the argv of its parent, in each
 # child process that is not forked. Nothing may happen then.
@@ -32,6 +32,7 @@ def run() -> int:
     gc.disable()  # These imports leave no garbage worth searching for.
     try:
         from grampus.tasks.runner import main
+        from grampus.tasks.tracker import wait_for_tracker
     except (ImportError, SyntaxError) as error:
         version = "{}.{}".format(*sys.version_info[:2])
         sys.stderr.write(
@@ -45,13 +46,8 @@ def run() -> int:
     gc.freeze()
     gc.unfreeze()
     gc.enable()
-    try:
-        from grampus.tasks.tracker import wait_for_tracker
-    except ImportError:
-        pass  # An older grampus has no such module. The task runs without it.
-    else:
-        # atexit calls the function last that was registered first.
-        atexit.register(wait_for_tracker)
+    # atexit calls the function last that was registered first.
+    atexit.register(wait_for_tracker)
     steps = os.environ.pop("_GRAMPUS_STEPS", "")  # For `reuse: run`, which excludes `python=`.
     if steps:
         from grampus.tasks.reuse.run.steps import serve as serve_steps
@@ -59,17 +55,15 @@ def run() -> int:
         return serve_steps(int(steps))
     # For a task with `reuse`: the descriptor of the connection to the shim, and the bundle.
     shim, _, bundle = os.environ.pop("GRAMPUS_REUSE", "").partition(":")
-    if shim:
-        try:
-            from grampus.tasks.reuse.loop import serve
-        except ImportError:
-            os.close(int(shim))  # With an older grampus, each attempt has a process of its own.
-            shim = ""
+    if not shim:
+        return main()
+    from grampus.tasks.reuse.loop import serve
+
     if bundle:
-        # As in `domain.definition.import_path`, which an older grampus lacks.
+        # As in `domain.definition.import_path`.
         names = os.environ.get("_GRAMPUS_IMPORT_PATH", ".").split(":")
         sys.path[:0] = [bundle if name == "." else f"{bundle}/{name}" for name in names]
-    return serve(int(shim)) if shim else main()
+    return serve(int(shim))
 
 
 if __name__ == "__main__":

@@ -432,14 +432,11 @@ def _with_runner(
     if isinstance(task_plan.task.action, Serve):
         raise TaskFailure("the templates of a model service have to be simple references")
     has_pickles = any(value.encoding == "pickle" for value in invocation.inputs.values())
-    task = task_plan.task
-    if task.python and (task.reads or task.writes):  # Its runner may be too old for them.
-        task = msgspec.structs.replace(task, reads={}, writes={})
     spec = Spec(
         run=invocation.run,
         workflow=invocation.workflow,
         version=invocation.version,
-        task=task,
+        task=task_plan.task,
         reads=read_folders(task_plan.task),
         writes=write_folders(task_plan.task),
         attempt=invocation.attempt,

@@ -46,7 +46,7 @@ class Spec(Struct, frozen=True, kw_only=True):
     workflow: str
     version: int
     task: Task
-    #: The task's datasets. `task` lacks them, because an older runner would refuse it.
+    #: The task's datasets.
     reads: dict[str, str] = {}
     writes: dict[str, str] = {}
     attempt: int

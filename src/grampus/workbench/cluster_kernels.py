@@ -226,11 +226,10 @@ class ClusterSessions(SessionManager):
         """Starts a new interpreter for the session, and returns its id. Jupyter ends the earlier
         one."""
         kernel, group = split_name(kernel_name)
-        # Older servers refuse the field.
-        more = {"setup": setup} if (setup := _requested_setup(kernel_name)) else {}
+        setup = _requested_setup(kernel_name)
         session = await CLIENT.call(
             lambda client: client.interpreters.change_session(
-                session_id, kernel=kernel, group=group, **more
+                session_id, kernel=kernel, group=group, setup=setup
             )
         )
         return session.interpreter.id

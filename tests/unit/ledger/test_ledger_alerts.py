@@ -23,7 +23,6 @@ from grampus.ledger.alerts.queries import (
     list_mutes,
     list_notifications,
     list_rules,
-    list_silent_workers,
     list_waiting,
     read_notification,
 )
@@ -209,12 +208,9 @@ def test_an_unreachable_worker_is_reported_once() -> None:
     report = ReportWorker(9, book.epoch, book.session, registered)
     refused(book.do(report), "conflict")  # type: ignore[arg-type]
     book.do(MarkWorkerSilent(5, book.epoch, book.session, registered))
-    assert list_silent_workers(book.queries) == []
     book.rule("worker")
     book.rule("worker", to="ops", scope="w")
-    assert list_silent_workers(book.queries) == [(book.session, registered)]
     book.do(report)  # type: ignore[arg-type]
-    assert list_silent_workers(book.queries) == []
     text = "worker w1 (group default) has been unreachable for 5 minutes"
     assert book.waiting() == [("team", "worker", "", text)]
 

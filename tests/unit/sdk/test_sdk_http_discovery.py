@@ -103,21 +103,6 @@ def test_servers_that_share_a_port_number_are_all_found(tmp_path: Path) -> None:
     assert find_servers(tmp_path, urls[1:2], environ={})[0].token == "same"
 
 
-def test_the_file_of_an_earlier_release_is_read_until_its_address_has_a_new_node(
-    tmp_path: Path,
-) -> None:
-    other = "http://127.0.0.2:8470"
-    old = tmp_path / "nodes/8470.json"
-    publish(tmp_path, URL, "old", os.getpid()).rename(old)
-    publish(tmp_path, other, "old", os.getpid())
-    assert [(a.url, a.token) for a in find_servers(tmp_path, environ={})] == [
-        (URL, "old"), (other, "old"),
-    ]  # fmt: skip
-    publish(tmp_path, URL, "new", os.getpid())
-    assert not old.exists()
-    assert find_servers(tmp_path, [URL], environ={})[0].token == "new"
-
-
 def test_a_token_goes_to_its_own_address_only(tmp_path: Path) -> None:
     publish(tmp_path, URL, "secret", os.getpid())
     servers = ["http://localhost:8470", "http://127.0.0.2:8470", "http://127.0.0.1:8471"]

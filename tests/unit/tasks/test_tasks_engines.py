@@ -7,7 +7,7 @@ import socket
 import ssl
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from unittest.mock import MagicMock, Mock
+from unittest.mock import Mock
 
 import pytest
 
@@ -147,22 +147,6 @@ def test_helpers_only_get_the_settings_of_the_tasks_own_mlflow(monkeypatch, uri,
     settings = {"MLFLOW_TRACKING_URI": uri, "MLFLOW_TRACKING_USERNAME": user}
     monkeypatch.setattr(helper_mlflow, "os", Mock(environ={**settings, "OTHER": "x"}))
     assert helper_mlflow.own_settings() == (settings if is_own else {})
-
-
-@pytest.mark.parametrize("is_old", [False, True])
-@pytest.mark.parametrize("settings", [{}, {"MLFLOW_TRACKING_URI": "http://127.0.0.1:9"}])
-def test_a_helper_that_cannot_log_to_mlflow_is_a_warning(tmp_path, monkeypatch, is_old, settings):
-    place = Place(folder=str(tmp_path), scratch=str(tmp_path), cpus=1, memory=1, certificate="")
-    member = Member(engine="dask", place=place, secret="one", cwd="/", head_port=7)
-    context(member.key_file, "one", False)
-    hello = link.Hello(1, "status", forwards_mlflow=not is_old)
-    monkeypatch.setenv("GRAMPUS_METRICS", str(stream := tmp_path / "metrics"))
-    monkeypatch.setattr("grampus.tasks.engines.helper_mlflow.own_settings", lambda: settings)
-    receive = Mock(side_effect=[hello, OSError()])
-    monkeypatch.setattr("grampus.tasks.engines.helper_port.link", MagicMock(receive=receive))
-    stream.touch()
-    HelperPort(member)._serve(MagicMock())
-    assert ("worker of helper 1" in stream.read_text()) == bool(is_old and settings)
 
 
 @pytest.mark.parametrize(

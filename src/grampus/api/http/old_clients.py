@@ -11,8 +11,7 @@ from grampus.domain.definition.version import OLDEST_RELEASE
 #: requests sets them apart.
 OLDEST_CLIENT = 10
 TOO_OLD = (
-    f"this client is from before Grampus {OLDEST_RELEASE}: install the release of the servers,"
-    " such as with `pip install --upgrade grampus`"
+    f"this client is from before Grampus {OLDEST_RELEASE}: install the release of the servers here"
 )
 
 

@@ -1,7 +1,7 @@
 """Merges stdout and stderr of an attempt in the order in which they were written.
 
 The worker knows the *rank* of each section of a stream among both (`LogChunk.order`). Copies on
-servers and older workers know only times, to about a second.
+servers know only times, to about a second.
 """
 
 from __future__ import annotations

@@ -59,8 +59,6 @@ SECRET_URL_KINDS = frozenset(ConnectionKind) - {
 }
 #: Where PagerDuty takes events, unless the account is in the EU service region.
 PAGERDUTY_URL = "https://events.pagerduty.com/v2/enqueue"
-#: The apply version from which on all servers can read what `describe_newer` finds.
-NEWER_VERSION = 8
 #: Fields that a user gives for each kind. Answers of the API contain them, except those in
 #: ENCRYPTED_FIELDS.
 GIVEN_FIELDS: dict[ConnectionKind, tuple[str, ...]] = {
@@ -149,19 +147,6 @@ def complete_fields(kind: ConnectionKind, fields: Mapping[str, str]) -> dict[str
     """Returns the fields that a user has given in the form in which they are stored."""
     url = fields.get("url") or (PAGERDUTY_URL if kind is ConnectionKind.PAGERDUTY else "")
     return {**fields, "url": with_hosts_in_query(url)}
-
-
-def describe_newer(kind: ConnectionKind, fields: Mapping[str, str]) -> str:
-    """Returns what servers before NEWER_VERSION cannot read in a valid connection, or ""."""
-    if kind in (ConnectionKind.TEAMS, ConnectionKind.DISCORD, ConnectionKind.PAGERDUTY):
-        return f"the kind {kind}"
-    if kind is ConnectionKind.OIDC:
-        return "single sign-on"
-    if list_hosts(fields["url"]):
-        return "several hosts"
-    entries = f"{fields.get('from', '')},{fields.get('to', '')}".split(",")
-    is_bare = all(re.fullmatch(r"\s*[!-?A-~]+@[!-?A-~]+\s*", each) for each in entries)
-    return "names in mail addresses" if kind is ConnectionKind.MAIL and not is_bare else ""
 
 
 def check_fields(kind: ConnectionKind, fields: Mapping[str, str]) -> None:

@@ -263,20 +263,6 @@ def _is_visible_channel(visible: Visible) -> str:
     return f"(channel NOT GLOB '{RUN_CHANNEL}*' OR {started})"
 
 
-def list_silent_workers(queries: RunQueries) -> list[tuple[int, int]]:
-    """Returns the unreachable workers about which a rule requests an alert that was not raised yet,
-    as pairs of session and registration."""
-    db = queries.database
-    if not any("worker" in rule.events for rule in list_rules(queries)):
-        return []
-    rows = db.query(
-        "SELECT s.id, s.registered FROM session s LEFT JOIN alert_worker a ON a.session = s.id"
-        " AND a.registered = s.registered WHERE s.silent IS NOT NULL AND s.ended IS NULL"
-        " AND a.session IS NULL ORDER BY s.id"
-    )
-    return list(rows)
-
-
 def list_troubled(queries: RunQueries) -> list[tuple[str, str]]:
     """Returns the unreachable channels, each with its newest error. A channel is unreachable if
     several tries have failed, or if its newest message is undeliverable or has arrived only in

@@ -23,7 +23,7 @@ class Departures:
         if drain is not None and drain.is_changed_by(leaving):
             await self._proposer.propose(SetLeaving(self._clock.now(), session, leaving))
 
-    async def drain(self, session: int) -> int | None:
+    async def drain(self, session: int) -> int:
         """Drains a session, and returns `Draining.attempts`."""
         await self.set_leaving(session, True)
         return count_live_attempts(self._queries.database, session)

@@ -1,7 +1,7 @@
 """Finds the node of this user, with its API token.
 
 A node writes `<state>/nodes/<host>_<port>.json` (mode 0600, in a folder with mode 0700) when it is
-ready, and deletes the file when it stops. Earlier releases name it `<port>.json`. A token is sent
+ready, and deletes the file when it stops. A token is sent
 only to the address for which it was published, and only while the process that published it is
 running: another process on that port does not get it. No token is sent over a network without TLS.
 Tokens are never logged.
@@ -90,10 +90,6 @@ def _publish(state: Path, node: NodeFile) -> Path:
         partial_file.replace(path)
         if node.pid == os.getpid():
             _lock(path, os.dup(fd))
-    by_port = folder / f"{_port(node.url)}.json"
-    earlier = _read_node(by_port)
-    if earlier is not None and earlier.url == node.url:
-        by_port.unlink(missing_ok=True)
     return path
 
 

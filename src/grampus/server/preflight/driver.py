@@ -70,8 +70,6 @@ class _Progress:
     recorded: list[Recorded] = field(default_factory=list)
     #: True once only its gate is left.
     has_passed: bool = False
-    #: Findings that have to become a part of the verdict.
-    unrecorded: str = ""
 
 
 class PreflightDriver:
@@ -181,7 +179,7 @@ class PreflightDriver:
                 is_overdue = self._clock.ticks() - failed[0] >= MAX_TROUBLE_MS
                 if (is_overdue and len(failed) >= LEAST_TRIES) or fresh_starts >= MAX_FRESH_STARTS:
                     verdict = refuse(preflight.service, f"it couldn't be tried: {why}")
-        return verdict.with_findings(progress.unrecorded)
+        return verdict
 
     async def _look(self, preflight: Preflight, progress: _Progress) -> Verdict | None:
         _, state = await self._reads.query_with_retries(find_gate_run, preflight)
@@ -194,7 +192,7 @@ class PreflightDriver:
             return None
         if needs_replay:
             report = await self._check(preflight, progress)
-            progress.unrecorded = await self._record(preflight, report)
+            await self._record(preflight, report)
             if not (report.verdict.has_passed and preflight.gate):
                 return report.verdict
             progress.has_passed, progress.recorded = True, []
@@ -223,8 +221,7 @@ class PreflightDriver:
         token = service_token(self._key(), service, token_number)
         return Calls(service, token, self._ask, self._read_blob)
 
-    async def _record(self, preflight: Preflight, report: Report) -> str:
-        """Returns the findings if the ledger can't take them yet, because of an older server."""
+    async def _record(self, preflight: Preflight, report: Report) -> None:
         service, now = preflight.service, self._clock.now()
         try:
             await store_differences(
@@ -233,14 +230,13 @@ class PreflightDriver:
         except (GrampusError, OSError) as error:
             log.warning("the examples of the preflight of %s can't be stored: %s", service, error)
         if not report.findings:
-            return report.findings
+            return
         version, since = preflight.following.number, preflight.since
         await self._proposer.propose(
             RecordFindings(
                 now, service, version, since, report.findings, report.metrics, report.score
             )
         )
-        return ""
 
     async def _await_recorded(self, preflight: Preflight, progress: _Progress) -> list[Recorded]:
         """If there are few records, it waits for those from just before the rollout."""

@@ -10,7 +10,7 @@ import msgspec
 from grampus.api.service_calls import ServiceReply
 from grampus.domain.answer_quality import Quality, is_miss, rate_answer
 from grampus.domain.model import Manifest
-from grampus.domain.service import FINDINGS_SEPARATOR, finish_command
+from grampus.domain.service import finish_command
 from grampus.ledger.services.queries.preflights import Preflight
 
 #: How long a worker gets to begin starting the live version of a service that was asleep.
@@ -29,9 +29,6 @@ _FAULTS = {
 class Verdict(NamedTuple):
     has_passed: bool
     reason: str
-
-    def with_findings(self, findings: str) -> Verdict:
-        return self._replace(reason=FINDINGS_SEPARATOR.join(filter(None, (findings, self.reason))))
 
 
 def computes_embeddings(manifest: Manifest) -> bool:

@@ -16,16 +16,11 @@ from grampus.tasks.engines.link import Hello, Order, Status, Welcome
 from grampus.tasks.engines.local_disks import describe_disks, identity
 from grampus.tasks.engines.member import Member, listen
 from grampus.tasks.engines.time_zone import find_time_zone
-from grampus.tasks.reports.run_warnings import warn
 
 _MAX_HANDSHAKES = 64
 #: How long an answer is held back while a helper starts, and afterward.
 _STARTING_PAUSE_S, _READY_PAUSE_S = 0.05, 0.5
 _STOP_TIMEOUT_S = 5.0
-_NO_MLFLOW = (
-    "the worker of helper {} has an older Grampus, so what its executors log to MLflow is lost:"
-    " install the newest Grampus there"
-)
 
 
 class HelperPort:
@@ -70,8 +65,6 @@ class HelperPort:
             with peer:
                 hello = link.receive(peer, Hello)
                 if hello.purpose == "status":
-                    if not hello.forwards_mlflow and helper_mlflow.own_settings():
-                        warn(_NO_MLFLOW.format(hello.rank))
                     self._serve_status(peer, hello.rank)
                 elif hello.purpose == "folder":
                     self._serve_folder(peer, hello.rank)

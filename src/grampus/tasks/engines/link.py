@@ -30,8 +30,8 @@ Purpose = Literal["status", "folder", "mlflow"]
 class Hello(Struct, frozen=True):
     rank: int
     purpose: Purpose
-    #: False from releases that ignore `Welcome.mlflow`.
-    forwards_mlflow: bool = False
+    #: Only 0.7 reads this field.
+    forwards_mlflow: bool = True
 
 
 class Welcome(Struct, frozen=True):

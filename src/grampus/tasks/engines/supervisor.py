@@ -249,7 +249,7 @@ class Supervisor:
         place = self._member.place
         with socket.create_connection(split_address(place.members[0]), link.SILENCE_S) as plain:
             peer = link.secure(plain, tls_context(self._member.key_file, is_server=False))
-        link.send(peer, Hello(place.rank, purpose, forwards_mlflow=True))
+        link.send(peer, Hello(place.rank, purpose))
         return peer
 
     def _keep_waiting(self, whom: str) -> None:

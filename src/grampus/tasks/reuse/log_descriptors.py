@@ -7,25 +7,20 @@ Left alone, they would add what is written between two attempts to the log of on
 from __future__ import annotations
 
 import os
-import stat
-
-_APPEND = os.O_WRONLY | os.O_APPEND | os.O_NOFOLLOW
 
 
 class LogDescriptors:
-    """stdout and stderr are pipes that last as long as the process. A shim of an earlier release
-    passes the slot's files instead, and makes new ones at `paths` for each attempt."""
+    """stdout and stderr are pipes that last as long as the process."""
 
-    def __init__(self, *paths: str) -> None:
-        self._paths = paths
-        self._pipes = [os.dup(1), os.dup(2)] if stat.S_ISFIFO(os.fstat(1).st_mode) else []
+    def __init__(self) -> None:
+        self._pipes = [os.dup(1), os.dup(2)]
         self._null = os.open(os.devnull, os.O_WRONLY)
-        #: For each detached descriptor, the index of its path and whether children inherit it.
+        #: For each detached descriptor, the index of its pipe and whether children inherit it.
         self._detached: dict[int, tuple[int, bool]] = {}
 
     def detach(self, open_descriptors: list[int]) -> None:
         """Points them to /dev/null, because native threads and exit handlers may still write."""
-        files = [_identity(os.stat(each)) for each in self._pipes or self._paths]
+        files = [_identity(os.stat(each)) for each in self._pipes]
         self._detached = {1: (0, True), 2: (1, True)}
         for fd in open_descriptors:
             if fd in self._detached or fd in self._pipes:
@@ -41,13 +36,8 @@ class LogDescriptors:
 
     def attach(self) -> None:
         """Points them to the log again."""
-        opened = self._pipes or [os.open(path, _APPEND) for path in self._paths]
         for fd, (index, is_inheritable) in self._detached.items():
-            if fd not in opened:  # The garbage collector may have closed it.
-                os.dup2(opened[index], fd, is_inheritable)
-        if not self._pipes:
-            for fd in opened:
-                os.close(fd)
+            os.dup2(self._pipes[index], fd, is_inheritable)
 
 
 def _identity(found: os.stat_result) -> tuple[int, int]:

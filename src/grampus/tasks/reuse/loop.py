@@ -39,8 +39,8 @@ def serve(shim: int) -> int:
     os.set_inheritable(shim, False)
     if secrets := os.environ.pop("GRAMPUS_SECRETS", ""):
         receive_secrets(int(secrets))  # They are the same in all its attempts.
-    pid, base = os.getpid(), os.environ["GRAMPUS_OUTPUT"].removesuffix(".output")
-    logs = LogDescriptors(f"{base}.out", f"{base}.err")
+    pid = os.getpid()
+    logs = LogDescriptors()
     state, limits = ProcessState(), Limits()
     while True:
         code = runner.main(hooks=state)

@@ -145,9 +145,7 @@ class ServiceTrafficAnswer(Answer):
         description="The requests since the present step of an update began. The gates of the"
         " update compare them."
     )
-    history: TrafficHistoryAnswer | None = Field(
-        description="Null unless you ask for it, and while the leader runs an older release."
-    )
+    history: TrafficHistoryAnswer | None = Field(description="Null unless you ask for it.")
 
 
 class RolledBackAnswer(Answer):
