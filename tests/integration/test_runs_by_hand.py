@@ -23,7 +23,6 @@ from grampus.errors import Refused
 from grampus.ledger.datasets.commands import OfferPartitions, StagePartitions, in_pieces
 from grampus.ledger.runs.apply.datasets.partition_stages import attempt_stage
 from grampus.ledger.runs.commands import ReportAttempt
-from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
 from tests.integration.test_dataset_plans import node, publish, start  # noqa: F401
 from tests.support.worlds.datasets_site import blob
@@ -137,27 +136,14 @@ def test_under_the_earlier_rules_other_days_make_it_no_reload(
     text,
     is_other,
     is_called,
+    monkeypatch,
 ):
+    monkeypatch.setattr("grampus.api.requests.runs_by_hand.has_earlier_rules", lambda *_: True)
     task = copy("*", f"echo {text}")
     publish(node, Workflow("inner", (task,)))
     loaded(date, Task("call", StartWorkflow("inner")) if is_called else task)
     assert mark_of(client.submit("sales")) == (OTHER_DATA if is_other else "")
     assert mark_of(client.submit("sales", tick=date)) == ""
-
-
-def test_a_workflow_without_dates_or_an_upgraded_cluster_gets_no_mark(
-    node,  # noqa: F811
-    loaded,
-    client,
-    mark_of,
-    monkeypatch,
-):
-    task = copy("*", "echo {{ tick.start }}")
-    publish(node, Workflow("undated", (task,)))
-    assert mark_of(client.submit("undated")) == ""
-    loaded("2027-01-03", task)
-    monkeypatch.setattr("grampus.api.requests.runs_by_hand.DATA_RULES_VERSION", newest() + 1)
-    assert mark_of(client.submit("sales")) == ""
 
 
 def test_a_batch_has_the_same_rules_and_can_be_repeated(loaded, client, mark_of):

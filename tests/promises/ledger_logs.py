@@ -34,7 +34,7 @@ SOURCES = [
         for name in ("atomic", "flow", "reloads", "undo")
     ),
     *(TESTS / f"unit/ledger/test_kept_{name}.py" for name in ("events", "ticks")),
-    *(TESTS / f"unit/ledger/test_partition_{name}.py" for name in ("gaps", "versions", "writers")),
+    *(TESTS / f"unit/ledger/test_partition_{name}.py" for name in ("versions", "writers")),
     TESTS / "unit/ledger/test_data_rules.py",
     TESTS / "unit/ledger/test_dataset_gaps.py",
     TESTS / "unit/ledger/test_pool_rates.py",

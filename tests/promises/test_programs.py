@@ -24,6 +24,7 @@ from grampus.worker.joining import ensure_joined
 from tests.acceptance.test_upgrade import Upgraded, Writers
 from tests.promises.make_folders import PYTHON, YAML
 from tests.promises.releases import NEWEST, install, unpack_program
+from tests.promises.rolling_work import RollingWork
 from tests.support.processes.cluster import Site
 from tests.support.processes.node import COMMAND, Ground, until
 
@@ -272,12 +273,16 @@ def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
     writers, load = Writers(upgraded, 3), ExitStack()
     request.addfinalizer(load.close)
     load.enter_context(writers.at_work())
+    lasting = load.enter_context(upgraded.client(60, servers="abc"))
+    work = RollingWork(upgraded, lasting, released)
+    lock = load.enter_context(lasting.kv.lock("upgrade", ttl=60))
     for name, command in (
         ("a", COMMAND), ("a", released), ("a", COMMAND), ("b", COMMAND), ("c", COMMAND),
     ):  # fmt: skip
         with upgraded.client() as client:
             assert client.cluster().apply_version == RELEASED
             run = client.submit("letters").id
+        work.check_and_load()
         upgraded.servers[name].stop()
         upgraded.begin(name, command).ready(within=300)
         upgraded.settled(3)
@@ -286,6 +291,8 @@ def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
     with upgraded.client() as client:
         until(lambda: client.cluster().apply_version == newest())
         assert client.wait(client.submit("letters").id, 60).state == "SUCCEEDED"
+        work.check_after_the_raise()
+        assert client.holders.lock("upgrade").holder.token == lock.token
         load.close()
         for key, number in writers.done.items():
             assert int(client.kv.get(key).value) >= number > 0

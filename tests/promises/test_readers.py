@@ -11,8 +11,7 @@ from tests.promises.readers.model import Model
 from tests.promises.readers.player import play
 
 LOADERS = "appends", "replaces"
-#: Seed 29 is the first in which a report gets the writer of a run by hand that then fails.
-SHORT = [(seed, loader) for seed in (*range(12), 29) for loader in LOADERS]
+SHORT = [(seed, loader) for seed in range(12) for loader in LOADERS]
 LONG = [(seed, x) for seed in range(200 * int(os.environ.get("SOAK", "1"))) for x in LOADERS]
 HISTORIES = [
     pytest.param(SHORT, id="short"),
@@ -39,10 +38,10 @@ def test_reports_get_the_rows_and_warnings_of_the_model(histories):
 
 #: For each rule: the function below `grampus.ledger` that carries it out, and one that doesn't.
 REMOVALS = {
-    "a run by hand reloads its date": ("succeeded_ticks.reloads._find_date", lambda *_: None),
-    "an event's run doesn't": ("succeeded_ticks.reloads.how_started", lambda *_: "by hand"),
-    "nor does one with other params": ("succeeded_ticks.reloads.changed_params", lambda *_: []),
-    "indirect readers get it": ("runs.apply.datasets.date_versions._pass_down", lambda *_: None),
+    "indirect readers get a new load": (
+        "runs.apply.datasets.date_versions._pass_down",
+        lambda *_: None,
+    ),
     "a skipped writer leaves its base": ("runs.apply.flow.leave_bases", lambda *_: None),
     "other writes warn": ("runs.dataset_flow.selection.why_passed_over", lambda *_: ""),
 }

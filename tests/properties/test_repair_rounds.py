@@ -17,7 +17,6 @@ from tests.support.worlds.repair_site import RepairSite, part
 from tests.support.worlds.table_site import reads
 
 DAYS = range(11, 16)
-FORMATS = pytest.mark.parametrize("rules", [2, 3])
 
 
 def total(name, day, values):
@@ -41,14 +40,13 @@ def pipelines(draw):
     return flows
 
 
-@FORMATS
 @settings(max_examples=examples(6), deadline=None)
 @given(
     pipelines(),
     st.dictionaries(st.sampled_from(DAYS), st.integers(2, 9), min_size=1, max_size=3),
     st.integers(1, 3),
 )
-def test_each_date_gets_its_rows_in_one_run_at_most(rules, flows, corrections, max_parallel):
+def test_each_date_gets_its_rows_in_one_run_at_most(flows, corrections, max_parallel):
     def model(raw):
         @cache
         def value(name, day):
@@ -61,7 +59,7 @@ def test_each_date_gets_its_rows_in_one_run_at_most(rules, flows, corrections, m
     raw = dict.fromkeys(DAYS, 1)
     before, after = model(raw), model(raw | corrections)
     with pytest.MonkeyPatch.context() as patch:
-        site = RepairSite(patch, rules, rounded)
+        site = RepairSite(patch, rounded)
         site.correct("raw", raw)
         for name, (inputs, waits_for) in flows.items():
             site.add(name, *inputs, waits_for=waits_for)
@@ -84,8 +82,8 @@ def test_each_date_gets_its_rows_in_one_run_at_most(rules, flows, corrections, m
 
 
 @pytest.fixture
-def site(monkeypatch, rules):
-    site = RepairSite(monkeypatch, rules, total)
+def site(monkeypatch):
+    site = RepairSite(monkeypatch, total)
     site.correct("raw", dict.fromkeys(DAYS, 1))
     return site
 
@@ -97,7 +95,6 @@ def with_balance(site):
     site.fill("report", DAYS)
 
 
-@FORMATS
 @pytest.mark.parametrize("dependents", [False, True])
 def test_it_stays_within_its_scope(site, dependents):
     with_balance(site)
@@ -108,7 +105,6 @@ def test_it_stays_within_its_scope(site, dependents):
     assert {("balance", 11), ("balance", 14)} <= set(site.outdated())
 
 
-@FORMATS
 def test_later_dependents_are_left_alone_unless_they_read_the_range(site):
     site.add("load", ("raw", 0))
     site.add("report", ("load", 0), ("load", 1))
@@ -120,7 +116,6 @@ def test_later_dependents_are_left_alone_unless_they_read_the_range(site):
     assert site.ran == [("report", 12), ("report", 13)]
 
 
-@FORMATS
 def test_a_failure_leaves_the_dates_after_it_for_the_next_repair(site):
     with_balance(site)
     site.correct("raw", {11: 5, 14: 5})
@@ -138,7 +133,7 @@ def test_a_failure_leaves_the_dates_after_it_for_the_next_repair(site):
 
 
 def test_a_date_that_comes_up_twice_is_no_circle(monkeypatch):
-    site = RepairSite(monkeypatch, 3, total)
+    site = RepairSite(monkeypatch, total)
     site.correct("raw", dict.fromkeys(DAYS, 1))
     site.add("rest", ("raw", 0), ("rest", -1))
     site.fill("rest", reversed(DAYS))
@@ -148,7 +143,6 @@ def test_a_date_that_comes_up_twice_is_no_circle(monkeypatch):
     assert (site.table()[part("rest", 11)], site.outdated()) == ("13", [])
 
 
-@FORMATS
 @pytest.mark.parametrize("waits_for", [None, "a"])
 def test_two_workflows_that_change_each_other_are_a_circle(site, waits_for):
     site.add("a", ("raw", 0), ("b", 0))
@@ -160,7 +154,6 @@ def test_two_workflows_that_change_each_other_are_a_circle(site, waits_for):
     assert len(site.ran) <= 3
 
 
-@FORMATS
 def test_workflows_that_read_each_other_are_no_circle_if_one_changes_nothing(site):
     site.add("a", ("raw", 0), ("b", 0))
     site.add("b", ("raw", 0), ("a", 0))
@@ -181,18 +174,17 @@ def test_a_write_reaches_the_readers_that_it_concerns(selector, first, is_reache
     assert flow.writers_first(link, {("load", 2)}) == ({("load", 2)} if is_reached else set())
 
 
-@FORMATS
-def test_a_plan_points_out_readers_of_the_latest(site, rules):
+def test_a_plan_points_out_readers_of_the_latest(site):
     site.add("load", ("raw", 0))
-    site.publish("train", reads(name="fit", dataset="sales@latest"), **site.rules)
-    site.publish("other", reads(dataset="stock@latest"), **site.rules)
+    site.publish("train", reads(name="fit", dataset="sales@latest"), data_rules=3)
+    site.publish("other", reads(dataset="stock@latest"), data_rules=3)
     (text,) = describe_latest_readers(site.queries(), ["load"], ALL_NAMES)
     assert text.startswith("train reads sales@latest in fit, so ")
-    assert ("never outdates" in text) == (rules == 3)
+    assert "never outdates" in text
 
 
 def test_earlier_dependents_count_if_they_read_the_range(monkeypatch):
-    site = RepairSite(monkeypatch, 3, lambda workflow, day, values: sum(values))
+    site = RepairSite(monkeypatch, lambda workflow, day, values: sum(values))
     site.add("load", ("source", 0))
     site.add("report", ("load", -1), ("load", 0), ("load", 1))
     site.correct("source", dict.fromkeys(range(1, 9), 1))

@@ -781,7 +781,7 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     imported_from: str = ""
     #: Why its tasks lack the `reuse: run` that they were declared with.
     why_unshared: str = ""
-    #: 3 for the data rules of `format: 3` (`docs/data/rules.md`), and 0 for the earlier ones.
+    #: Loaders and the API set it to 3. With 0, it was published under the earlier data rules.
     data_rules: Literal[0, 3] = 0
 
     def content(self) -> bytes:

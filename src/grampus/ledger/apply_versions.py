@@ -146,3 +146,4 @@ PRIVATE_RUN_VERSION = 15  # The metrics of a private run don't become a row of a
 CHOICE_VERSION = 15  # With users, a secret that nobody chose names for reaches only earlier ones.
 SHARE_VERSION = 15  # Keys belong to teams, and each user has a share of the keys and sessions.
 PRIVATE_LINEAGE_VERSION = 15  # Lineage remembers that a run was private.
+FIVE_RULES_VERSION = 15  # Every workflow follows the five rules of data.

@@ -282,7 +282,7 @@ class _Worker:
         self.local.outputs[task.name] = results
 
     def _check_reads(self, task: Task) -> None:
-        if self.dated_top is not None and self.workflow.data_rules and task.reads:
+        if self.dated_top is not None and task.reads:
             check_dated_reads(task, self.workflow, self.dated_top)
 
     def _try(self, task: Task, name: str, item: Mapping[str, Any]) -> Any:

@@ -52,13 +52,8 @@ class Model:
     def write(self, number, kind, date):
         success = Success(len(self.writes), kind)
         self.writes.append(Write(kind, date, load(self.writes[-1].rows, number, self.loader)))
-        newest = max(self.of_run, default=None)
         if kind in DATED:
             self.of_run[date] = self.of_task[date] = success
-        if kind == "hand":
-            self.of_run[newest] = success
-        if kind in ("hand", "hand_that_fails") and newest in self.of_task:
-            self.of_task[newest] = success
 
     def skip(self, date):
         """A skipped date leaves what was there, before the loads went on to later dates."""

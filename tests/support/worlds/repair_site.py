@@ -22,11 +22,10 @@ def part(name, day):
 
 
 class RepairSite(TableSite):
-    def __init__(self, patch, data_rules, compute):
+    def __init__(self, patch, compute):
         """`compute` gets a workflow, a day and the values that it has read. None fails the task."""
         super().__init__()
         patch.setattr(outdated_backfills, "author_name", lambda: "ann")
-        self.rules = {"data_rules": 3} if data_rules == 3 else {}
         self.compute, self.read, self.ran, self.rounds = compute, {}, [], []
         numbers = count(1)
 
@@ -45,7 +44,7 @@ class RepairSite(TableSite):
         wait = [Task("ready", Wait(after=waits_for))] if waits_for else []
         reader = reads(*selectors, name="read", after=tuple(task.name for task in wait))
         writer = writes(part(name, "{{ params.date }}"), name="write", after=("read",))
-        self.publish(name, *wait, reader, writer, **self.rules)
+        self.publish(name, *wait, reader, writer, data_rules=3)
 
     def correct(self, name, values):
         self.put_some({part(name, day): str(value) for day, value in values.items()}, depth=2)

@@ -41,8 +41,8 @@ def reads(*selectors, name="report", dataset="sales", **options):
 
 
 class TableSite(Site):
-    def __init__(self, slots=40):
-        super().__init__(slots)
+    def __init__(self, slots=40, version=None):
+        super().__init__(slots, version)
         self.db, self.texts = self.ledger.database, {}
 
     def _work(self, key, kind, task, date):

@@ -1,20 +1,18 @@
-"""The rules of `format: 3` in the ledger, one fact at a time. The model tests whole histories."""
+"""The five rules of data in the ledger, one fact at a time. The model tests whole histories."""
 
 from __future__ import annotations
 
 import pytest
 
-from grampus.api.reruns.reloaded_windows import describe_reloads
-from grampus.domain.access.visible import ALL_NAMES, Visible
-from grampus.domain.datasets.runs_by_hand import GIVEN_DAY, OTHER_DATA
+from grampus.domain.datasets.runs_by_hand import GIVEN_DAY
 from grampus.domain.run import AttemptState
-from grampus.domain.workflow import DatasetRead, Param, Schedule, Shell, StartWorkflow, Task
+from grampus.domain.workflow import DatasetRead, Schedule, Shell, StartWorkflow, Task
 from grampus.ledger.links.commands import AcceptDates
 from grampus.ledger.runs.commands import RetryRun, SubmitRun
 from tests.support.worlds.datasets_site import Site, change, reader, writer
 from tests.support.worlds.table_site import ITEM, TODAY, YESTERDAY, TableSite, reads, writes
 from tests.unit.ledger.test_dataset_flow import play
-from tests.unit.ledger.test_dataset_reloads import DAY, by_hand, load_and_mail, mailed
+from tests.unit.ledger.test_dataset_reloads import load_and_mail, mailed
 
 NEW = {"data_rules": 3}
 AFTER = {"schedule": Schedule(after=("load",))}
@@ -77,21 +75,6 @@ def test_a_reader_of_latest_follows_the_writers_of_its_run(is_atomic):
     assert len(site.attempts) == 1
     site.succeed(site.attempt_of(run), {"day=1": "one"})
     assert site.seen(run)[0] == {"day=1": "one"}
-
-
-def test_a_sub_workflow_reads_by_its_own_rules():
-    site = TableSite()
-    site.publish("load", writes("*"))
-    site.publish("new", reads(TODAY), **NEW)
-    site.publish("old", reads(TODAY))
-    site.play("load", 1, {"day=1": "one"})
-    site.play("load", 2, {"day=1": "one and late"})
-    for name, rules, text in ("new", 0, "one and late"), ("old", 3, "one"):
-        site.publish(f"calls_{name}", Task("call", StartWorkflow(name)), data_rules=rules, **AFTER)
-        site.play(f"calls_{name}", 1)
-        (key,) = site.attempts
-        assert site.seen_by(key)[0] == {"day=1": text}
-        site.succeed(key)
 
 
 # -- rule 2
@@ -331,7 +314,7 @@ def test_a_run_by_hand_is_no_reload_and_readers_warn(rules):
     site = load_and_mail(data_rules=rules)
     play(site, "w", 1, "december")
     mailed(site, 1)
-    site.end(run := start_by_hand(site, "w", "" if rules else OTHER_DATA), change("january"))
+    site.end(run := start_by_hand(site, "w"), change("january"))
     assert site.outdated() == []
     text, warning = mailed(site, 1)
     assert text == "december"
@@ -339,22 +322,9 @@ def test_a_run_by_hand_is_no_reload_and_readers_warn(rules):
     assert "with --tick" in warning
 
 
-def test_switching_a_load_ends_its_reloads_by_hand_for_earlier_readers():
-    site = load_and_mail()
-    play(site, "w", 1, "bad")
-    by_hand(site, "good")
-    assert mailed(site, 1) == ("good", "")
-    site.publish("w", writer(), **NEW)
-    assert site.outdated() == []
-    site.now += 1
-    site.do(SubmitRun(site.now, "new", "w", 2, b"{}", "new", 0, site.now))
-    site.end("new", change("other"))
-    assert (site.outdated(), mailed(site, 1)[0]) == ([], "good")
-
-
 @pytest.mark.parametrize(
     ("rules", "date", "text", "warns"),
-    [(3, 1, "old", True), (3, 1, "late~1", False), (3, 2, "new", False), (0, 1, "old", False)],
+    [(3, 1, "old", True), (3, 1, "late~1", False), (3, 2, "new", False), (0, 1, "old", True)],
 )
 def test_overwriting_what_a_later_date_wrote_warns(rules, date, text, warns):
     site = TableSite()
@@ -368,7 +338,7 @@ def test_overwriting_what_a_later_date_wrote_warns(rules, date, text, warns):
     assert site.warnings(run) == ([expected] if warns else [])
     site.put_some({"day=1": "fixed by hand"})
     again = site.play("load", date * 1_000 + 1, {"day=1": "again"})
-    assert site.warnings(again) == ([expected] if rules and date == 1 else [])
+    assert site.warnings(again) == ([expected] if date == 1 else [])
 
 
 def test_that_warning_names_the_latest_date_that_has_written_there():
@@ -376,74 +346,3 @@ def test_that_warning_names_the_latest_date_that_has_written_there():
     site.publish("load", writes("*"), **NEW)
     *_, run = (site.play("load", date, {"month=1": str(date)}) for date in (9_000, 8_000, 7_000))
     assert site.warnings(run)[0].endswith("--tick 1970-01-01T00:00:09Z")
-
-
-# -- what the earlier rules say instead
-
-
-def earlier_site(task):
-    site = TableSite()
-    site.publish("load", writes("*"))
-    params = (Param("date", default="{{ tick.date }}"),)
-    site.publish("report", task, params=params, **AFTER)
-    for date in 1, 2:
-        site.play("load", date, {f"day={date}": "first"})
-    return site
-
-
-@pytest.mark.parametrize(
-    ("task", "late", "warns"),
-    [
-        (reads(TODAY), "late", True),
-        (reads(TODAY), "first~again", False),
-        (reads("day=1"), "late", False),
-        (reads(), "late", False),
-    ],
-)
-def test_a_reader_of_its_own_days_warns_about_an_older_state(task, late, warns):
-    site = earlier_site(task)
-    site.play("load", 3, {"day=1": late, "day=3": "first"})
-    rows, warning = site.seen(site.start("report", 1))
-    assert rows == {"day=1": "first"}
-    assert bool(warning) == warns
-    assert ("sales/day=1" in warning, "`format: 3`" in warning) == (warns, warns)
-
-
-@pytest.mark.parametrize(
-    ("task", "warns"),
-    [
-        (reads(), True),
-        (reads("day=*"), True),
-        (reads("day=*", dataset="sales@latest"), False),
-        (reads("day=1", "day=2"), False),
-    ],
-)
-def test_a_pattern_warns_if_a_reload_shows_it_later_days(task, warns):
-    site = earlier_site(task)
-    run = site.start("report", 1)
-    assert site.seen(run)[1] == ""
-    site.end(run)
-    site.play("load", 1, {"day=1": "reloaded"})
-    rows, warning = site.seen(site.start("report", 1))
-    assert rows == {"day=1": "reloaded", "day=2": "first"}
-    assert bool(warning) == warns
-    assert ("gets sales/day=2 from later" in warning, "`format: 3`" in warning) == (warns, warns)
-    assert site.seen(site.start("report", 2))[1] == ""
-
-
-def test_the_plan_for_a_reload_by_hand_shows_both_windows():
-    site = load_and_mail(schedule=Schedule(cron="0 0 * * *"))
-    site.now = 2 * DAY + 60_001
-    play(site, "w", 2 * DAY, "bad")
-    mailed(site, 2 * DAY)
-    run, dates = by_hand(site, "good"), {("mail", 2 * DAY)}
-    assert describe_reloads(site.queries(), dates, ALL_NAMES) == [
-        f"Run {run} of w was started by hand, with the window 1970-01-03T00:00:00+00:00 to"
-        " 1970-01-03T00:01:00+00:00. It stands for the date with the window"
-        " 1970-01-02T00:00:00+00:00 to 1970-01-03T00:00:00+00:00. If it has loaded other rows,"
-        " first load that date again: grampus run start w --tick 1970-01-03T00:00:00+00:00"
-    ]
-    assert describe_reloads(site.queries(), {("mail", DAY)}, ALL_NAMES) == []
-    assert describe_reloads(site.queries(), dates, Visible(("mail",))) == []
-    play(site, "w", 2 * DAY, "with its tick")
-    assert describe_reloads(site.queries(), dates, ALL_NAMES) == []

@@ -114,10 +114,10 @@ class DaySite(TableSite):
 
 
 class History:
-    def __init__(self, shape, seed, data_rules=3):
+    def __init__(self, shape, seed):
         self.shape, self.random, self.site = shape, random.Random(seed), DaySite()
         for name, (tasks, options) in (shape.called | shape.workflows).items():
-            self.site.publish(name, *tasks, data_rules=data_rules, **options)
+            self.site.publish(name, *tasks, data_rules=3, **options)
         self.source = {}
         #: The newest run of each workflow and date.
         self.runs = {}
@@ -254,8 +254,3 @@ class History:
 @pytest.mark.parametrize("shape", SHAPES)
 def test_each_date_ends_with_its_own_rows(shape, seed):
     History(SHAPES[shape], seed).play()
-
-
-def test_the_model_fails_under_the_earlier_rules():
-    with pytest.raises(AssertionError):
-        History(SHAPES["lookback load, day follower"], 0, data_rules=0).play()

@@ -10,10 +10,11 @@ from grampus.ledger.calls.commands import AddCalls
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import DeleteRun, SubmitRun
 from grampus.ledger.runs.flow_commands import DecideTasks, Decision
+from grampus.ledger.versions import newest
 from grampus.scheduler.workers.given_datasets import read_warnings
 from tests.support.worlds.datasets_site import Site, change, reader, writer
 from tests.unit.ledger.test_dataset_flow import FAILED, play, retry
-from tests.unit.ledger.test_ledger_dataset_runs import PLAIN, from_task
+from tests.unit.ledger.test_ledger_dataset_runs import PLAIN
 
 DAY = 86_400_000
 CHECK = Task("check", PLAIN.action, ("load",))
@@ -24,6 +25,15 @@ def load_and_mail(*tasks, site=None, **options):
     site.publish("w", *(tasks or [writer()]), **options)
     site.publish("mail", reader(), schedule=Schedule(after=("w",)))
     return site
+
+
+def with_reloads(*tasks, **options):
+    """Only the earlier data rules record reloads, but those stay in the ledger."""
+    return load_and_mail(*tasks, site=Site(version=14), **options)
+
+
+def upgrade(site):
+    site.do(RaiseVersion(site.now, newest()))
 
 
 def by_hand(site, *outcomes):
@@ -40,42 +50,6 @@ def mailed(site, date, workflow="mail"):
     return text, " ".join([*site.warnings(run), *of_leader])
 
 
-@pytest.mark.parametrize("is_atomic", [True, False])
-def test_a_reload_counts_once_it_has_succeeded(is_atomic):
-    site = load_and_mail(writer(), CHECK, atomic=is_atomic)
-    play(site, "w", 1, "bad", None)
-    run = by_hand(site, "good", FAILED)
-    text, warning = mailed(site, 1)
-    assert (text, f"{run}, started by hand" in warning) == ("bad", not is_atomic)
-    site.end(site.rerun(run, "+unfinished"))
-    assert site.outdated() == [("mail", 1)]
-    assert (mailed(site, 1), site.outdated()) == (("good", ""), [])
-
-
-@pytest.mark.parametrize("how", ["still running", "retry", "rerun"])
-@pytest.mark.parametrize("check", [None, FAILED])
-def test_a_reload_can_end_before_the_run_of_its_date(how, check):
-    site = load_and_mail(writer(), CHECK)
-    run = play(site, "w", 1, "bad", *([] if how == "still running" else [FAILED]))
-    by_hand(site, "good", check)
-    if how == "retry":
-        retry(site, run)
-    site.end(site.rerun(run, "+unfinished") if how == "rerun" else run)
-    text, warning = mailed(site, 1)
-    assert (text, bool(warning)) == (("bad", True) if check else ("good", False))
-    assert site.outdated() == []
-
-
-@pytest.mark.parametrize(("region", "expected"), [(b"eu", "new"), (b"us", "old")])
-def test_a_param_that_the_date_did_not_have_needs_its_default(region, expected):
-    site = load_and_mail()
-    play(site, "w", 1, "old")
-    site.publish("w", writer(), params=(Param("region", default="eu"),))
-    site.do(SubmitRun(site.now, "hand", "w", 2, b'{"region":"%s"}' % region, "x", 0, site.now))
-    site.end("hand", change("new"))
-    assert mailed(site, 1)[0] == expected
-
-
 def test_going_back_only_warns_the_readers_whose_data_it_took_back():
     site = load_and_mail()
     for date in (1, 2, 3, 4):
@@ -85,18 +59,11 @@ def test_going_back_only_warns_the_readers_whose_data_it_took_back():
     assert "shop@5 (which went back to shop@2)" in mailed(site, 3)[1]
 
 
-def test_a_reload_that_changes_nothing_outdates_nothing():
-    site = load_and_mail()
-    play(site, "w", 1, "good")
-    mailed(site, 1)
-    by_hand(site, "good")
-    assert site.outdated() == []
-
-
 def test_a_reload_outlives_its_run_and_a_rerun_that_reuses_the_writer():
-    site = load_and_mail(writer(), CHECK)
+    site = with_reloads(writer(), CHECK)
     run = play(site, "w", 1, "bad", None)
     site.do(DeleteRun(site.now, by_hand(site, "good", None)))
+    upgrade(site)
     site.end(site.rerun(run, "check"))
     for date in range(2, 7):
         site.do(DeleteRun(site.now, play(site, "w", date, f"day{date}", None)))
@@ -105,9 +72,10 @@ def test_a_reload_outlives_its_run_and_a_rerun_that_reuses_the_writer():
 
 
 def test_undoing_a_reload_outdates_the_dates_that_used_it():
-    site = load_and_mail()
+    site = with_reloads()
     play(site, "w", 1, "good")
     by_hand(site, "bad")
+    upgrade(site)
     mailed(site, 1)
     for version, text in ((1, "good"), (2, "bad")):
         site.go_back(version)
@@ -117,10 +85,11 @@ def test_undoing_a_reload_outdates_the_dates_that_used_it():
 
 @pytest.mark.parametrize("kept", ["good", "better"])
 def test_an_undone_reload_is_not_read_after_the_next_date_has_run(kept):
-    site = load_and_mail()
+    site = with_reloads()
     play(site, "w", 1, "good")
     by_hand(site, "better")
     by_hand(site, "bad")
+    upgrade(site)
     play(site, "w", 2, "tuesday")
     site.go_back(1 if kept == "good" else 2)
     for date in range(2, 7):
@@ -131,7 +100,7 @@ def test_an_undone_reload_is_not_read_after_the_next_date_has_run(kept):
 
 @pytest.mark.parametrize("other", ["an earlier date", "a failed run", "other params"])
 def test_undoing_a_reload_does_not_make_another_write_the_dates_own(other):
-    site = load_and_mail(writer(), CHECK, params=(Param("region", default="eu"),))
+    site = with_reloads(writer(), CHECK, params=(Param("region", default="eu"),))
     play(site, "w", 2, "good", None)
     if other == "an earlier date":
         play(site, "w", 1, "other", None)
@@ -142,6 +111,7 @@ def test_undoing_a_reload_does_not_make_another_write_the_dates_own(other):
         site.end("us", change("other"))
         site.end("us")
     by_hand(site, "bad", None)
+    upgrade(site)
     assert mailed(site, 2) == ("bad", "")
     site.go_back(2)
     text, warning = mailed(site, 2)
@@ -149,57 +119,27 @@ def test_undoing_a_reload_does_not_make_another_write_the_dates_own(other):
 
 
 def test_a_reader_warns_if_its_date_was_undone_with_the_reload():
-    site = load_and_mail()
+    site = with_reloads()
     site.put("seed")
     play(site, "w", 1, "good")
     by_hand(site, "bad")
+    upgrade(site)
     play(site, "w", 2, "tuesday")
     site.go_back(1)
     assert "went back to shop@1" in mailed(site, 1)[1]
 
 
 def test_undoing_a_reload_does_not_undo_its_date():
-    site = load_and_mail()
+    site = with_reloads()
     site.put("seed")
     play(site, "w", 1, "good")
     by_hand(site, "bad")
     by_hand(site, "worse")
+    upgrade(site)
     site.go_back(2)
     assert (site.outdated(), mailed(site, 1)) == ([], ("good", ""))
     site.go_back(1)
     assert ("w", 1) in site.outdated()
-
-
-@pytest.mark.parametrize("cause", ["next date failed", "retried too late", "a task", "a trial"])
-def test_other_runs_without_a_date_are_no_reloads(cause):
-    site = load_and_mail()
-    play(site, "w", 1, "monday")
-    if cause == "next date failed":
-        play(site, "w", 2, FAILED)
-        run = by_hand(site)
-    elif cause == "retried too late":
-        run = by_hand(site, FAILED)
-        play(site, "w", site.now + 1, "tuesday")
-        retry(site, run)
-    elif cause == "a task":
-        site.publish("starter", PLAIN)
-        submit = SubmitRun(site.now, run := "started", "w", 1, b"{}", "x", 0, site.now)
-        from_task(site, site.start("starter", 1), submit)
-    else:
-        site.trial(run := "tried", writer(), name="w")
-    site.end(run, change("other"))
-    text, warning = mailed(site, 1)
-    assert (text, run in warning) == ("monday", cause != "a trial")
-
-
-@pytest.mark.parametrize(("began", "warns"), [(5, False), (2 * DAY - 1, False), (2 * DAY, True)])
-def test_a_reader_warns_of_a_reload_from_when_the_next_date_was_due(began, warns):
-    site = load_and_mail(schedule=Schedule(cron="0 0 * * *"))
-    play(site, "w", DAY, "bad")
-    site.now = max(began, site.now + 1)
-    run = play(site, "w", site.now, "good")
-    text, warning = mailed(site, DAY)
-    assert (text, run in warning) == ("good", warns)
 
 
 def test_a_date_that_has_built_on_the_load_keeps_its_version():
@@ -209,7 +149,7 @@ def test_a_date_that_has_built_on_the_load_keeps_its_version():
     site.publish("mail", reader(), schedule=Schedule(after=("build",)))
     play(site, "w", 1, "raw")
     play(site, "build", 1, "built")
-    run = by_hand(site, "new raw")
+    run = play(site, "w", 1, "new raw")
     text, warning = mailed(site, 1)
     assert (text, run in warning, ("build", 1) in site.outdated()) == ("built", True, True)
 
@@ -236,17 +176,6 @@ def test_an_earlier_date_that_ran_at_the_same_time_is_no_cause_for_a_warning(is_
     play(site, "w", 1, "other")
     site.end(run)
     assert ("for an earlier date" in str(site.warnings(run))) == is_late
-
-
-def test_a_date_from_before_the_upgrade_can_be_reloaded():
-    site = load_and_mail(site=Site(version=12))
-    play(site, "w", 1, "bad")
-    run = by_hand(site, "better")
-    assert mailed(site, 1) == ("bad", "")
-    site.do(RaiseVersion(site.now, 13))
-    assert run in mailed(site, 1)[1]
-    by_hand(site, "good")
-    assert mailed(site, 1) == ("good", "")
 
 
 def decide(site, run, outcome):

@@ -103,7 +103,7 @@ def test_a_rerun_that_reuses_the_reader_is_only_current_if_that_was_accepted(sit
 
 @pytest.mark.parametrize(
     ("selectors", "is_outdated"),
-    [((), True), (("y=1",), True), (("*/m=1",), True), (("y=11",), False), (("*/m=2",), False)],
+    [(("y=1",), True), (("*/m=1",), True), (("y=11",), False), (("*/m=2",), False)],
 )
 @pytest.mark.parametrize("is_running", [True, False])
 def test_a_reader_in_a_sub_run_names_folders(site, selectors, is_outdated, is_running):
@@ -115,27 +115,6 @@ def test_a_reader_in_a_sub_run_names_folders(site, selectors, is_outdated, is_ru
     for step in reversed(steps) if is_running else steps:
         step()
     assert site.repair_tasks("outer") == ({1: "sub/report"} if is_outdated else {})
-
-
-def test_a_run_without_a_date_counts_for_the_date_of_the_partition(site):
-    site.publish("fix", writes("*"))
-    site.publish("all", reads(), schedule=AFTER_LOAD)
-    for date in (1, 2):
-        load(site, date)
-        site.play("all", date, None)
-    site.play("fix", site.now, {"day=9": "new"})
-    assert site.outdated() == []
-    site.play("fix", site.now, {"day=2": "fixed"})
-    assert site.outdated() == [("all", 2)]
-
-
-def test_each_partition_follows_its_own_writer(site):
-    for region in ("eu", "us"):
-        site.publish(region, writes(region))
-    site.publish("both", reads(), schedule=Schedule(after=("eu", "us")))
-    for region, date in (("eu", 1), ("eu", 2), ("us", 1)):
-        site.play(region, date, {region: f"{region}{date}"})
-    assert site.seen(site.start("both", 1)) == ({"eu": "eu1", "us": "us1"}, "")
 
 
 def test_latest_shows_later_dates(site):
@@ -160,38 +139,8 @@ def test_a_writer_only_warns_of_another_date_in_its_own_partition(site, part):
     assert bool(site.seen(monday)[1]) == (part != TODAY)
 
 
-@pytest.mark.usefixtures("without_undo")
-def test_a_failed_reader_keeps_a_correction_that_later_dates_have_replaced(site):
-    site.publish("w", writes("*"))
-    site.publish("mail", reads("now"), schedule=Schedule(after=("w",)))
-    site.play("w", 1, {"now": "bad"})
-    site.end(run := site.play("mail", 1), state=FAILED)
-    site.play("w", 2, {"other": "x"})
-    site.put_some({"now": "good"})
-    for date in range(3, 12):
-        site.play("w", date, {"now": f"rows{date}"})
-        site.tidy()
-    retry(site, run)
-    assert site.seen(run) == ({"now": "good"}, "")
-    assert count_rows(site)["dataset_partition"] < 10
-    site.end(run)
-    site.tidy()
-    seen, warning = site.seen(site.start("mail", 1))
-    assert (seen, "no longer kept" in warning) == ({"now": "rows11"}, True)
-
-
-def test_a_correction_on_top_of_a_later_date_brings_its_whole_commit(site):
-    site.publish("w", writes("a", "b"))
-    site.publish("each", reads("{{ item }}", map=["b", "a"]), schedule=Schedule(after=("w",)))
-    for date in (1, 2):
-        site.play("w", date, {"a": f"a{date}", "b": f"b{date}"})
-    site.put_some({"a": "fixed"})
-    seen, warning = site.seen(site.start("each", 1))
-    assert (seen, "another date has written sales/b" in warning) == ({"b": "b2"}, True)
-
-
 def test_a_repeated_element_sees_the_snapshot_of_the_others(site):
-    site.publish("each", reads("day=*", map=[1, 2]), schedule=AFTER_LOAD)
+    site.publish("each", reads(TODAY, map=[1, 2]), schedule=AFTER_LOAD)
     load(site, 1, 2)
     site.end(run := site.play("each", 1, None), state=FAILED)
     site.lead()
@@ -317,54 +266,6 @@ def test_reports_leave_the_event_loop_while_a_run_uses_a_large_table(site):
     assert not site.ledger.is_light(report)
 
 
-def test_a_later_date_between_two_writers_stays_hidden(site):
-    site.publish("w", writes("a"), writes("b", name="second", after=("load",)), reads())
-    site.publish("mail", reads(), schedule=Schedule(after=("w",)))
-    site.end(run := site.play("w", 1, {"a": "a1"}), state=FAILED)
-    site.end(site.play("w", 2, {"a": "a2"}), state=FAILED)
-    run = site.rerun(run, "+unfinished")
-    site.lead()
-    site.succeed(site.attempt_of(run), {"b": "b1"})
-    assert site.seen(run) == ({"a": "a1", "b": "b1"}, "")
-    site.end(run)
-    assert site.seen(site.start("mail", 1)) == ({"a": "a1", "b": "b1"}, "")
-
-
-@pytest.mark.usefixtures("without_undo")
-def test_a_running_reader_keeps_the_later_date_that_a_correction_has_brought(site):
-    site.publish("w", writes("*"))
-    site.publish("mail", reads("a", "b"), schedule=Schedule(after=("w",)))
-    for date, parts in ((1, "ab"), (2, "ab"), (3, "b")):
-        site.play("w", date, {part: f"{part}{date}" for part in parts})
-    site.put_some({"a": "fixed"})
-    run = site.play("mail", 1)
-    for text in "xyz":
-        site.put_some({"other": text})
-    site.tidy()
-    assert site.seen(run)[0] == {"a": "fixed", "b": "b2"}
-
-
-@pytest.mark.parametrize(
-    ("selector", "part", "is_outdated"),
-    [
-        ("day=1*", "day=19", True),
-        ("day=1*", "day=20", False),
-        ("day=*", "day=12", True),
-        ("day=*", "day=19", False),
-    ],
-)
-@pytest.mark.parametrize("is_running", [True, False])
-def test_a_partition_added_by_hand_reaches_patterns(site, selector, part, is_outdated, is_running):
-    site.publish("fix", writes("*"))
-    site.publish("month", reads(selector))
-    load(site, 11, 13)
-    run = site.play("month", 13)
-    steps = [lambda: site.end(run), lambda: site.play("fix", site.now, {part: "late"})]
-    for step in reversed(steps) if is_running else steps:
-        step()
-    assert site.outdated() == ([("month", 13)] if is_outdated else [])
-
-
 @pytest.mark.usefixtures("without_undo")
 @pytest.mark.parametrize("selector", ["now", "n*"])
 @pytest.mark.parametrize("is_corrected", [True, False])
@@ -378,7 +279,7 @@ def test_a_reused_reader_stays_outdated_after_its_correction_expires(site, selec
         site.lead()
         site.succeed(site.attempt_of(again), {"now": "good"})
     for date in range(2, 8):
-        site.play("w", date, {"now": f"rows{date}"})
+        site.play("w", date, {"now": f"rows{date}" if is_corrected else f"bad~{date}"})
     site.tidy()
     site.end(run := site.rerun(run, "plain"))
     assert site.outdated() == ([("mail", 1)] if is_corrected else [])
@@ -432,19 +333,6 @@ def test_dropping_partitions_leaves_the_others(site):
 def test_large_changes_are_staged_in_pieces_that_fit():
     changes = [PartitionChange(name, None, bytes(MAX_PIECE_BYTES // 3)) for name in "abcde"]
     assert [len(piece) for piece in in_pieces(changes)] == [2, 2, 1]
-
-
-def test_a_failed_reader_keeps_a_late_earlier_date_that_later_dates_have_replaced(site):
-    site.publish("w", writes("*"))
-    site.publish("mail", reads("*"), schedule=Schedule(after=("w",)))
-    site.play("w", 2, {"own": "rows2"})
-    site.end(run := site.play("mail", 2), state=FAILED)
-    site.play("w", 1, {"late": "rows1"})
-    for date in range(3, 12):
-        site.play("w", date, {"late": f"rows{date}"})
-        site.tidy()
-    retry(site, run)
-    assert site.seen(run)[0] == {"own": "rows2", "late": "rows1"}
 
 
 def test_a_rerun_takes_over_the_names_of_only_the_reused_tasks(site):

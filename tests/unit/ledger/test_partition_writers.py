@@ -187,7 +187,7 @@ PANDAS = "day=2026-03-07 00:00:00.000000"
 
 
 def assigned_to(site, *tasks, **options):
-    site.publish(name := f"w{len(site.log)}", *tasks, **options)
+    site.publish(name := f"w{len(site.log)}", *tasks, data_rules=3, **options)
     run = site.start(name, 1)
     site.lead()
     return read_assigned(site.queries(), site.graph_of(run), run, 0, is_trial=True)
@@ -248,5 +248,5 @@ def test_allow_missing_is_quiet_if_anything_matches_or_nothing_could():
 def test_only_the_first_day_of_a_running_balance_may_find_nothing(present, before, day, warns):
     site = TableSite()
     site.put_some({f"day={each}": "x" for each in present}, depth=day.count("/") + 1)
-    found = assigned_to(site, balance(day, before, allow_missing=True), data_rules=3)
+    found = assigned_to(site, balance(day, before, allow_missing=True))
     assert (found.refusal, bool(found.warnings)) == ("", warns)

@@ -87,6 +87,10 @@ def read_definition(definition: dict[str, Any]) -> model.Workflow:
         ) from error
     if problems := problems or _hidden_problems(definition):
         raise InvalidInput(problems)
+    # Without this mark, it would count as published under the earlier data rules.
+    tasks = workflow.tasks
+    if any(x.reads or x.writes or isinstance(x.action, model.StartWorkflow) for x in tasks):
+        return msgspec.structs.replace(workflow, data_rules=3)
     return workflow
 
 

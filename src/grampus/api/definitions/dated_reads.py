@@ -1,4 +1,5 @@
-"""Refuses to publish a workflow of format 3 whose dates would fail for what they read.
+"""Refuses to publish a workflow whose dates would fail for what they read, or whose tasks would
+get other data than its version from the earlier data rules gave them.
 
 The caller's right to read each dataset has been checked before, and only the writers that they may
 see count. So a refusal tells them nothing about another team that they couldn't look up.
@@ -14,15 +15,17 @@ from typing import NamedTuple
 from grampus.api.backend import Backend
 from grampus.domain.access.visible import Visible
 from grampus.domain.datasets.latest import written_by
-from grampus.domain.flow.own_partitions import TICKS, Dates, unexplained_reads
+from grampus.domain.flow.own_partitions import TICKS, Dates, daily, unexplained_reads
 from grampus.domain.validation.dated_reads import (
     check_reads,
     datasets_to_check,
     find_known_dates,
     find_written_examples,
 )
+from grampus.domain.validation.earlier_definitions import check_successor, implied_dates
 from grampus.domain.workflow import Workflow
 from grampus.errors import Problem
+from grampus.ledger.datasets.earlier_workflows import read_earlier
 from grampus.ledger.datasets.users import find_users
 from grampus.ledger.runs.dataset_rows import latest_key
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -42,15 +45,16 @@ class _Known(NamedTuple):
     #: The datasets that don't exist yet, and the workflows that may write them.
     missing: set[str]
     writers: list[Workflow]
+    #: The published versions from the earlier data rules, by name.
+    earlier: dict[str, Workflow]
 
 
 async def check_dated_reads(
     backend: Backend, workflows: Sequence[Workflow], visible: Visible
 ) -> dict[str, list[Problem]]:
     """Returns the problems of workflows that are published together, by name."""
-    if not any(map(datasets_to_check, workflows)):
-        return {}
-    if (known := await backend.reads.query(_read_known, workflows, visible)) is None:
+    known = await backend.reads.query(_read_known, workflows, visible)
+    if not (known.dates or known.earlier):
         return {}
     for reader in (each for each in workflows if each.name in known.dates):
         reads = (x for task in reader.tasks for x in unexplained_reads(task).values())
@@ -59,11 +63,15 @@ async def check_dated_reads(
     return await asyncio.to_thread(_find_problems, workflows, known)
 
 
-def _read_known(
-    queries: RunQueries, workflows: Sequence[Workflow], visible: Visible
-) -> _Known | None:
-    dates = find_known_dates(workflows, partial(newest_version, queries))
-    known, db = _Known(dates, {}, set(), list(workflows)), queries.database
+def _read_known(queries: RunQueries, workflows: Sequence[Workflow], visible: Visible) -> _Known:
+    earlier = read_earlier(queries, [each.name for each in workflows])
+    dates = {}
+    if readers := list(filter(datasets_to_check, workflows)):
+        dates = find_known_dates(workflows, partial(newest_version, queries))
+    for each in (x for x in readers if x.name in earlier and x.name not in dates):
+        if implied_dates(earlier[each.name]):
+            dates[each.name] = daily(each)
+    known, db = _Known(dates, {}, set(), list(workflows), earlier), queries.database
     own = {each.name for each in workflows}
     written = {name for each in workflows for task in each.tasks for name in written_by(task)}
     for name in sorted({x for w in workflows if w.name in dates for x in datasets_to_check(w)}):
@@ -79,9 +87,10 @@ def _read_known(
 
 def _find_problems(workflows: Sequence[Workflow], known: _Known) -> dict[str, list[Problem]]:
     examples = known.examples | find_written_examples(known.writers, known.missing)
-    return {
-        each.name: problems
-        for each in workflows
-        if each.name in known.dates
-        and (problems := list(check_reads(each, known.dates[each.name], examples)))
-    }
+    found: dict[str, list[Problem]] = {each.name: [] for each in workflows}
+    for each in workflows:
+        if each.name in known.dates:
+            found[each.name] += check_reads(each, known.dates[each.name], examples)
+        if each.name in known.earlier:
+            found[each.name] += check_successor(known.earlier[each.name], each)
+    return {name: problems for name, problems in found.items() if problems}

@@ -9,8 +9,6 @@ from grampus.domain.datasets.latest import LATEST
 from grampus.domain.datasets.options import uses_of
 from grampus.domain.workflow import StartWorkflow
 from grampus.ledger.datasets.users import find_users
-from grampus.ledger.runs.dataset_rows import latest_key
-from grampus.ledger.runs.partition_rows import read_depth
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.story import listed
@@ -37,17 +35,13 @@ def describe_latest_readers(
 
 
 def _describe(queries: RunQueries, dataset: str, visible: Visible) -> Iterator[str]:
-    db, key = queries.database, dataset + LATEST
+    key = dataset + LATEST
     for user in find_users(queries, dataset, visible):
         if user.writes or (workflow := newest_version(queries, user.workflow)) is None:
             continue
         if not (tasks := [task.name for task in workflow.tasks if key in task.reads]):
             continue
-        is_table = read_depth(db, latest_key(db, dataset, "")) is not None
-        # The earlier rules outdate the readers of partitions even with `@latest`.
-        is_tracked = is_table and workflow.data_rules != 3
         yield (
-            f"{user.workflow} reads {key} in {listed(tasks)}, so"
-            f" {'' if is_tracked else 'a correction never outdates it, and '}a rerun of an old"
-            " date gets today's data."
+            f"{user.workflow} reads {key} in {listed(tasks)}, so a correction never outdates it,"
+            " and a rerun of an old date gets today's data."
         )

@@ -280,7 +280,7 @@ def convert(
 
     This adds a version, and keeps the earlier ones. The data passes through a temporary folder on
     this machine. If the dataset changes meanwhile, nothing is converted. It first lists the readers
-    in format 3 that would fail afterwards.
+    that would fail afterwards.
 
     \b
     Examples:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 
 _TICK = re.compile(r"\{[{%].*\btick\b", re.DOTALL)
-#: With `format: 3`: you gave the day as a param, so the run may change that day's partitions.
+#: You gave the day as a param, so the run may change that day's partitions.
 GIVEN_DAY = "+given-day"
 #: With the earlier rules: it loads other data than the newest date did, so it is no reload.
 OTHER_DATA = "+other-data"

@@ -16,7 +16,6 @@ MAX_EDGES = 10_000
 class Usage(NamedTuple):
     """The datasets of a task, or of the workflow that it starts."""
 
-    #: Before `format: 3`, without those that it reads as `NAME@latest`.
     reads: tuple[str, ...] = ()
     writes: tuple[str, ...] = ()
 

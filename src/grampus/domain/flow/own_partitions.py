@@ -1,4 +1,4 @@
-"""The third rule of `format: 3`: each date must name its own partitions, or read `@latest`.
+"""The third rule of data: each date must name its own partitions, or read `@latest`.
 
 It applies when a run with a date reads a partitioned dataset, which the callers find out. Each name
 is rendered for consecutive ticks, and no result may repeat. A list is one result, so windows can

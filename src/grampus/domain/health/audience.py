@@ -12,7 +12,13 @@ from grampus.domain.health.condition import Condition
 from grampus.domain.schedules.schedule_names import workflow_of
 
 #: The kinds whose subject is a workflow, a service or a schedule.
-_OF_WORKFLOWS = ("skipped_ticks", "exposed_service", "private_notebook", "emulated_airflow")
+_OF_WORKFLOWS = (
+    "skipped_ticks",
+    "exposed_service",
+    "private_notebook",
+    "emulated_airflow",
+    "earlier_data_rules",
+)
 
 
 def named_workflow(condition: Condition) -> str:

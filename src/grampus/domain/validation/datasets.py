@@ -57,7 +57,7 @@ _NOT_WITH_WRITES = {
 }
 
 
-def check_datasets(task: Task, data_rules: int) -> Iterator[Fault]:
+def check_datasets(task: Task) -> Iterator[Fault]:
     given = [option for option in DATASET_OPTIONS if getattr(task, option)]
     if not given or isinstance(task.action, StartWorkflow | Approve) or task.dynamic == "driver":
         return  # These refuse all options of attempts.
@@ -70,7 +70,7 @@ def check_datasets(task: Task, data_rules: int) -> Iterator[Fault]:
         yield given[-1], "too many datasets: split the task", str(len(uses)), allowed
         return
     faults = [fault for use in uses for fault in _check_use(use)]
-    yield from faults or _check_pairs(task, uses, data_rules)
+    yield from faults or _check_pairs(task, uses)
     for use in uses:
         if use.partitions and (text := _partition_fault(task, use)):
             yield f"{use.option}.{use.dataset}", text, None, None
@@ -175,13 +175,13 @@ def _is_outside(path: str) -> bool:
     return path.startswith(("/", "~")) or posixpath.normpath(path).split("/")[0] == ".."
 
 
-def _check_pairs(task: Task, uses: list[DatasetUse], data_rules: int) -> Iterator[Fault]:
+def _check_pairs(task: Task, uses: list[DatasetUse]) -> Iterator[Fault]:
     for first, second in combinations(uses, 2):
         field = f"{second.option}.{second.dataset}"
         if (first.option, first.dataset) == (second.option, second.dataset):
             yield field, "is named with and without `@latest`: keep one", None, None
         elif first.dataset == second.dataset:
-            if text := _why_not_both(task, first, second, data_rules):
+            if text := _why_not_both(task, first, second):
                 yield field, text, None, None
         elif _overlap(first.folder, second.folder):
             text = (
@@ -191,20 +191,14 @@ def _check_pairs(task: Task, uses: list[DatasetUse], data_rules: int) -> Iterato
             yield field, text, repr(second.folder), None
 
 
-def _why_not_both(task: Task, read: DatasetUse, write: DatasetUse, data_rules: int) -> str:
+def _why_not_both(task: Task, read: DatasetUse, write: DatasetUse) -> str:
     """Returns why a task can't have a dataset in both `reads` and `writes`, or ""."""
     name = read.dataset
     if not write.writes_partitions:
         text = f"a writer can read its dataset too: remove {name} from `reads`"
-        if data_rules and read.partitions:
+        if read.partitions:
             text += ". To read some partitions and write others, name those in `writes` too"
         return text
-    if not data_rules:
-        return (
-            "a task can only read some partitions of a dataset and write others in a project with"
-            " `format: 3`: set that in grampus.yaml (in a single file, `data_rules: 3`), or write"
-            " to another dataset"
-        )
     is_latest = name in latest_of(task)
     if takes_all(read.partitions) and not is_latest:
         return (
@@ -256,12 +250,7 @@ def check_dated(workflow: Workflow) -> Iterator[Problem]:
     for task in workflow.tasks:
         for key in (key for key, entry in task.reads.items() if in_full(entry).dated):
             name = dataset_in(key)
-            if not workflow.data_rules:
-                text = (
-                    "`dated` needs `format: 3` in grampus.yaml, or `data_rules: 3` on the workflow."
-                    " With the earlier rules, remove it"
-                )
-            elif LATEST in key:
+            if LATEST in key:
                 text = (
                     "`dated` says that each date reads its own partitions, and `@latest` that"
                     " today's data suits any date: remove one of the two"

@@ -27,8 +27,7 @@ from grampus.errors import Problem
 
 def datasets_to_check(workflow: Workflow) -> set[str]:
     """Returns the datasets that it may read in a refused way, if they are partitioned."""
-    tasks = workflow.tasks if workflow.data_rules else ()
-    return {name for task in tasks for name in unexplained_reads(task)}
+    return {name for task in workflow.tasks for name in unexplained_reads(task)}
 
 
 def find_known_dates(workflows: Sequence[Workflow], published: Find) -> dict[str, list[Dates]]:

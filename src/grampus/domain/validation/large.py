@@ -30,7 +30,7 @@ def check_large(workflow: Workflow) -> Iterator[Problem]:
     if len(tasks) < len(workflow.tasks) or json_size(workflow.tasks) <= LARGE:
         return
     params = dict.fromkeys(param.name for param in workflow.params)
-    templates = _check_templates(tasks, params, workflow.data_rules)
+    templates = _check_templates(tasks, params)
     for problems in (_check_upstream(tasks), _check_cycles(tasks), templates):
         if (first := next(problems, None)) is not None:
             yield first
@@ -53,16 +53,14 @@ def _check_cycles(tasks: Mapping[str, Task]) -> Iterator[Problem]:
     yield from map(cycle_problem, find_cycles(tasks.values(), limit=1))
 
 
-def _check_templates(
-    tasks: Mapping[str, Task], params: Mapping[str, None], data_rules: int
-) -> Iterator[Problem]:
+def _check_templates(tasks: Mapping[str, Task], params: Mapping[str, None]) -> Iterator[Problem]:
     """Yields problems of the tasks with a template that is invalid or has an unknown name."""
     place = {name: index for index, name in enumerate(tasks)}
     for task in tasks.values():
         with few_suggestions(0):  # `check_task` reports the errors of templates.
             found = _references(task)
         if found is None:
-            yield from check_task(task, Names(params, place, task.map is not None), data_rules)
+            yield from check_task(task, Names(params, place, task.map is not None))
         elif not all(
             params.keys() >= {*used.params} and tasks.keys() >= {*used.tasks} for used in found
         ):

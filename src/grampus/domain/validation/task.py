@@ -66,7 +66,7 @@ _SERVICE = "letters, digits and _, such as spark"
 _ENV = re.compile(r"[A-Za-z_][A-Za-z0-9_]*\Z", re.ASCII)
 
 
-def check_task(task: Task, names: Names, data_rules: int = 0) -> Iterator[Problem]:
+def check_task(task: Task, names: Names) -> Iterator[Problem]:
     """Yields all problems of `task` that do not depend on other tasks. Their fields begin with
     `tasks.NAME`."""
     prefix = f"tasks.{task.name}"
@@ -78,7 +78,7 @@ def check_task(task: Task, names: Names, data_rules: int = 0) -> Iterator[Proble
         check_secret_options(task),
         check_map(task),
         check_resources(task),
-        check_datasets(task, data_rules),
+        check_datasets(task),
     )
     for field, message, found, allowed in (problem for part in checks for problem in part):
         yield Problem(message, None, None, f"{prefix}.{field}", found, allowed)

@@ -213,5 +213,5 @@ def _check_tasks(workflow: Workflow) -> Iterator[Problem]:
         if counts[task.name] > 1:
             yield Problem("another task has this name already", field=field)
             counts[task.name] = 0
-        yield from check_task(task, Names(params, names, task.map is not None), workflow.data_rules)
+        yield from check_task(task, Names(params, names, task.map is not None))
         yield from check_references(task, tasks, params)

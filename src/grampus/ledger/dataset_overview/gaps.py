@@ -7,7 +7,7 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
-from grampus.domain.datasets.partition_selection import ABSENT
+from grampus.domain.datasets.partition_states import ABSENT
 from grampus.domain.datasets.periods import Unit, number_of, read_period, text_of
 from grampus.domain.flow.dataset_gaps import Loads, Timeline, find_absent, join_gaps, line_up
 from grampus.domain.schedules.schedule import is_time_zone

@@ -5,11 +5,16 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from functools import cache
 
+from grampus.domain.datasets.earlier_selection import Viewpoint
 from grampus.domain.datasets.expiry import DEFAULT_KEEP_MS, KEPT_FAILURES
-from grampus.domain.datasets.partition_selection import Viewpoint
 from grampus.domain.flow.elements import task_index
 from grampus.domain.schedules.schedule_names import workflow_of
-from grampus.ledger.datasets.expected_partitions import read_needed
+from grampus.ledger.datasets.earlier_retention import read_needed
+from grampus.ledger.runs.dataset_flow.earlier_rules import (
+    as_awaited,
+    find_viewpoint,
+    knows_earlier_rules,
+)
 from grampus.ledger.runs.dataset_flow.inputs import END, Input, Inputs, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import (
     FindGraph,
@@ -17,7 +22,6 @@ from grampus.ledger.runs.dataset_flow.ordering import (
     read_ordering,
 )
 from grampus.ledger.runs.dataset_flow.selection import advance, find_expected
-from grampus.ledger.runs.dataset_flow.viewpoints import as_awaited, find_viewpoint
 from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, trial_of_line
 from grampus.ledger.runs.partition_rows import read_shape
 from grampus.storage.sqlite import Database
@@ -71,7 +75,7 @@ def read_expected(db: Database, find_graph: FindGraph, name: str, trial: str, no
     if not trial:
         needs += _of_dates(db, find_graph, latest, now)
     keys = {each for each in needs if isinstance(each, VersionKey)}
-    if not trial:
+    if not trial and knows_earlier_rules(db):
         views = [each for each in needs if isinstance(each, Viewpoint)]
         keys.update(VersionKey(name, "", each) for each in read_needed(db, name, views))
     sql = "SELECT DISTINCT name, trial, version FROM dataset_snapshot WHERE name = ?"

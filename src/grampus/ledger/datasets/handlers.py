@@ -50,7 +50,7 @@ from grampus.ledger.runs.dataset_rows import (
 )
 from grampus.ledger.runs.partition_rows import as_json, read_shape
 from grampus.ledger.subject import Subject
-from grampus.ledger.succeeded_ticks.reloads import outdate_users_of_reloads
+from grampus.ledger.succeeded_ticks.tick_links import outdate_users_of_reloads
 
 #: `put` refuses to create more datasets than this.
 MAX_DATASETS = 10_000

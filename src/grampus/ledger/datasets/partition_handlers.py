@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from grampus.domain.datasets.partition_names import position_of, select
-from grampus.domain.datasets.partition_selection import ABSENT
+from grampus.domain.datasets.partition_states import ABSENT
 from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
 from grampus.ledger.datasets.commands import (
     DeleteDataset,

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from grampus.domain.datasets.partition_selection import ABSENT, EXPIRED
+from grampus.domain.datasets.partition_states import ABSENT, EXPIRED
 from grampus.ledger.datasets.commands import SweepPartitions
-from grampus.ledger.runs.apply.datasets.partition_links import remember_missed
+from grampus.ledger.runs.apply.datasets.earlier_outdating import remember_missed
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import VersionKey
 from grampus.ledger.runs.partition_rows import as_json

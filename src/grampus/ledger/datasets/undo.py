@@ -12,7 +12,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.dataset_rows import VersionKey, latest_key
 from grampus.ledger.subject import Subject
-from grampus.ledger.succeeded_ticks.reloads import outdate_users_of_reloads
+from grampus.ledger.succeeded_ticks.tick_links import outdate_users_of_reloads
 
 
 def undo_writes(tx: RunTransaction, command: UndoWrites) -> Refusal | None:

@@ -213,7 +213,7 @@ def read_partition_users(db: Database, workflow: str, ticks: Collection[int]) ->
     found: list[Link] = []
     for name in read_written(db, workflow) if ticks else ():
         parts = [part for (part,) in db.query(_WRITTEN_PARTS, (name, workflow, as_json([*ticks])))]
-        used = as_json(find_links(db, name, parts, ANY_DATE))
+        used = as_json(find_links(db, name, parts))
         sql = (
             f"{_select(db)} WHERE used IN (SELECT value FROM json_each(?)) AND last = first"
             " AND (first >= ? OR first = ?)"

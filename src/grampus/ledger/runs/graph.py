@@ -240,7 +240,8 @@ class Graph:
         }
 
     def _unordered(self, index: int) -> set[str]:
-        """Before `format: 3`, a reader of `NAME@latest` doesn't wait for its run's writers."""
+        """A definition from the earlier data rules keeps its edges, because its runs count them:
+        its readers of `NAME@latest` don't wait for the run's writers."""
         return set() if self.workflow.data_rules else self.latest_of(index)
 
     @cached_property

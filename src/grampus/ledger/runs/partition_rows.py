@@ -10,14 +10,7 @@ import msgspec
 
 from grampus.domain.datasets.options import read_key, uses_of
 from grampus.domain.datasets.partition_names import is_pattern, select, takes_all
-from grampus.domain.datasets.partition_selection import (
-    ABSENT,
-    EXPIRED,
-    Histories,
-    PartitionState,
-    Viewpoint,
-    select_states,
-)
+from grampus.domain.datasets.partition_states import ABSENT, EXPIRED, Histories, PartitionState
 from grampus.domain.datasets.partitions import Partition
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
@@ -183,25 +176,11 @@ def read_given_partitions(
     selectors = read_selectors(
         db, run, index, name if is_write else read_key(graph.task(index), name)
     )
-    rows = _read_present(db, key, selectors)
-    if view := read_viewpoint(db, run, owner, name):
-        histories = read_histories(db, key, selectors, view.floor)
-        states = select_states(view, histories, set(selectors)).states
-        rows = [row for row in rows if row[0] not in histories]
-        rows += [
-            [part, x.content, x.first, x.at] for part, x in states.items() if x.content > ABSENT
-        ]
-    return with_contents(db, rows)
+    return read_partitions(db, key, selectors)
 
 
 def names_partitions(graph: Graph, index: int, name: str) -> bool:
     return any(use.partitions for use in uses_of(graph.task(index)) if use.dataset == name)
-
-
-def read_viewpoint(db: Database, run: str, reader: int, name: str) -> Viewpoint | None:
-    sql = "SELECT viewpoint FROM partition_view WHERE run = ? AND idx = ? AND name = ?"
-    stored = db.value(sql, (run, reader, name))
-    return None if stored is None else msgspec.json.decode(stored, type=Viewpoint)
 
 
 def read_histories(

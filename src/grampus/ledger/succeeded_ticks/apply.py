@@ -35,9 +35,9 @@ from grampus.ledger.runs.former_names import (
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.views import AS_IN_RUN
 from grampus.ledger.succeeded_ticks import run_links, tick_links
+from grampus.ledger.succeeded_ticks.earlier_reloads import record_early_reloads, record_reload
 from grampus.ledger.succeeded_ticks.events import DataWritten
 from grampus.ledger.succeeded_ticks.forgetting import forget_dates, is_hidden
-from grampus.ledger.succeeded_ticks.reloads import record_early_reloads, record_reload
 from grampus.ledger.tick_windows import coverage
 from grampus.ledger.tick_windows.overlaps import warn_of_overlap
 from grampus.ledger.tick_windows.succession import continue_schedules

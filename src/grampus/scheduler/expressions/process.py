@@ -120,7 +120,7 @@ class PartitionQuestion(Struct, frozen=True, tag="partitions"):
 
 
 class ReadQuestion(Struct, frozen=True, tag="read"):
-    """A read of partitions in format 3. The answer is why it is refused, or ""."""
+    """A read of partitions in a run with a date. The answer is why it is refused, or ""."""
 
     read: DatedRead
 

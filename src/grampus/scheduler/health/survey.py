@@ -16,10 +16,17 @@ from grampus.domain.health.settings import judge_look_ups, judge_settings
 from grampus.ledger.access.scopes import list_with_all_keys
 from grampus.ledger.airflow.emulated import list_emulated
 from grampus.ledger.apply_versions import SHARE_VERSION
+from grampus.ledger.datasets.earlier_workflows import judge_earlier, list_earlier_users
 from grampus.ledger.health import queries
 from grampus.ledger.health.usage import read_usage
 from grampus.ledger.notes.rights_queries import list_published_in_homes
-from grampus.ledger.runs.events import TickDone, WorkerDraining, WorkerMarkedSilent, WorkflowApplied
+from grampus.ledger.runs.events import (
+    TickDone,
+    WorkerDraining,
+    WorkerMarkedSilent,
+    WorkflowApplied,
+    WorkflowDeleted,
+)
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.services.queries.exposure import list_exposed
@@ -43,6 +50,10 @@ class Survey:
         #: The DAGs that were emulated at the last look, and all that were published since. None
         #: stands for any.
         self._may_be_emulated: set[str] | None = None
+        #: The conditions of workflows from the earlier data rules. None before the raise.
+        self._earlier: dict[str, Condition] | None = None
+        #: The workflows that were published or deleted since the last look at those.
+        self._republished: set[str] = set()
         #: Since when each group has been without a worker for its work, in ms since boot.
         self._unserved: dict[str, int] = {}
         #: The workers that had a condition at the last call of `find`, by name.
@@ -53,11 +64,13 @@ class Survey:
         for event in events:
             if isinstance(event, WorkerMarkedSilent | WorkerDraining):
                 self._may_have_silent = True
-            elif isinstance(event, WorkflowApplied) and self._may_be_emulated is not None:
-                self._may_be_emulated.add(event.workflow)
             elif isinstance(event, TickDone) and event.outcome == "skipped":
                 if self._schedules is not None:
                     self._schedules.add(event.workflow)
+            elif isinstance(event, WorkflowApplied | WorkflowDeleted):
+                self._republished.add(event.workflow)
+                if self._may_be_emulated is not None:
+                    self._may_be_emulated.add(event.workflow)
 
     async def find(self, listed: Sequence[Condition]) -> list[Condition | Unknown]:
         """`listed` is the list so far."""
@@ -76,6 +89,7 @@ class Survey:
             *rules.judge_bucket(await self._query(queries.read_bucket_problems)),
             *(each for usage in await self._query(read_usage) for each in judge_usage(usage)),
             *await self._find_open_keys(),
+            *await self._find_earlier_rules(),
         ]
 
     async def _find_open_keys(self) -> list[Condition]:
@@ -85,6 +99,22 @@ class Survey:
         workflows = await self._query(list_with_all_keys)
         self._may_have_open_keys = bool(workflows) or not is_upgraded
         return list(judge_open_keys(workflows))
+
+    async def _find_earlier_rules(self) -> list[Condition]:
+        changed, self._republished = self._republished, set()
+        found = dict(self._earlier or {})
+        if self._earlier is not None:
+            names = sorted(changed & found.keys())
+        elif (users := await self._query(list_earlier_users)) is not None:
+            names = users
+        else:
+            return []
+        for name in names:  # One at a time, because each may have to render templates.
+            found.pop(name, None)
+            if condition := await self._query(judge_earlier, name):
+                found[name] = condition
+        self._earlier = found
+        return list(found.values())
 
     async def _find_silent(self) -> list[Condition]:
         if not (self._may_have_silent or self.silent):

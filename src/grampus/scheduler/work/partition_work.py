@@ -48,7 +48,7 @@ async def store_partitions(
 async def refuse_reads(
     evaluator: Evaluator, reads: Sequence[DatedRead], known: dict[bytes, str]
 ) -> str:
-    """Returns why a task of format 3 fails, or "". `known` keeps the answers, which are the same
+    """Returns why a task's reads are refused, or "". `known` keeps the answers, which are the same
     for all dates. Raises EvaluationFailed and ExpressionFailed."""
     for each in reads:
         if (key := hashlib.sha256(msgspec.json.encode(each)).digest()) not in known:

@@ -3,25 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from functools import lru_cache, partial
+from functools import partial
 from typing import NamedTuple
 
-import msgspec
 from msgspec.structs import replace
 
 from grampus.domain.datasets.formats import NEWEST_FORMAT
 from grampus.domain.datasets.joining import describe_joining
-from grampus.domain.datasets.options import DatasetUse, in_full, uses_of
+from grampus.domain.datasets.options import DatasetUse, uses_of
+from grampus.domain.datasets.partition_names import depth_of, is_pattern
 from grampus.domain.datasets.records import describe_no_records, is_records, owner_of
 from grampus.domain.datasets.versions import GivenDataset
-from grampus.domain.flow.own_partitions import Dates, passes
-from grampus.domain.workflow import DatasetRead
-from grampus.ledger.datasets.late_reloads import describe_late_reloads
 from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.deployments.dataset_writers import is_joining
-from grampus.ledger.runs.dataset_flow.earlier_rules import names_many
-from grampus.ledger.runs.dataset_flow.inputs import read_levels
-from grampus.ledger.runs.dataset_flow.viewpoints import describe_surprises
+from grampus.ledger.runs.dataset_flow.earlier_rules import has_earlier_rules, read_as_viewed
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
     is_draft,
@@ -40,10 +35,9 @@ from grampus.ledger.runs.partition_rows import (
     read_given_partitions,
     read_names_near,
     read_shape,
-    read_viewpoint,
 )
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.work.dated_reads import read_dates, refuse_whole_tables
+from grampus.ledger.runs.queries.work.dated_reads import refuse_at_start
 from grampus.protocol import Assign
 from grampus.scheduler.workers.repeated_hours import describe_repeated_hours
 from grampus.storage.sqlite import Database
@@ -68,7 +62,7 @@ def read_assigned(
         return AssignedDatasets()
     new_blobs: dict[str, bytes] = {}
     with queries.database.transaction():
-        if reason := refuse_whole_tables(queries, graph, run, index):
+        if reason := refuse_at_start(queries, graph, run, index):
             return AssignedDatasets(refusal=reason)
         given, refusal = read_datasets(queries, graph, run, index, new_blobs)
         warnings = tuple(_describe_unmatched(queries.database, graph, run, index, given))
@@ -81,12 +75,14 @@ def may_get_many(queries: RunQueries, graph: Graph, run: str, index: int) -> boo
     db = queries.database
     for use in uses_of(graph.task(index)):
         key = _read_version(db, graph, run, index, use)
-        if key is not None and read_shape(db, key):
+        if key is not None and (shape := read_shape(db, key)):
             selectors = read_selectors(db, run, index, use.key)
-            if len(selectors) > MANY_PARTITIONS or names_many(db, key, selectors):
+            if not 0 < len(selectors) <= MANY_PARTITIONS:
                 return True
-            if read_viewpoint(db, run, reader_index(graph, index), use.dataset):
-                return True  # Its warnings may have to render templates.
+            if any(is_pattern(each) or depth_of(each) < shape.depth for each in selectors):
+                return True
+            if not (use.is_write or graph.workflow.data_rules):
+                return True  # `refuse_at_start` may have to render templates.
     return False
 
 
@@ -140,7 +136,9 @@ def read_datasets(
         if selectors or depth is not None or use.allows_missing:
             from grampus.scheduler.workers.given_partitions import with_partitions
 
-            stored = read_given_partitions(db, run, graph, index, name, is_write=use.is_write)
+            is_earlier = has_earlier_rules(db, graph.workflow)
+            read = read_as_viewed if is_earlier else read_given_partitions
+            stored = read(db, run, graph, index, name, is_write=use.is_write)
             find_near = partial(read_names_near, db, key)
             if isinstance(
                 selected := with_partitions(given, use, stored, new_blobs, find_near), str
@@ -190,31 +188,7 @@ def read_warnings(queries: RunQueries, graph: Graph, run: str, index: int) -> tu
         return ()
     written, workflow = sorted(graph.task(index).writes), graph.workflow.name
     joined = (describe_joining(x) for x in written if is_joining(queries, run, workflow, x))
-    surprises = _describe_surprises(queries, graph, run, index)
-    reloads = describe_late_reloads(queries, graph, run, index)
-    return (*joined, *surprises, *reloads, *describe_repeated_hours(queries, graph, run, index))
-
-
-def _describe_surprises(queries: RunQueries, graph: Graph, run: str, index: int) -> Iterator[str]:
-    """Only the rules from before `format: 3` have any."""
-    db, reads = queries.database, graph.task(index).reads
-    if graph.workflow.data_rules or not reads:
-        return
-
-    def has_own_partitions(name: str) -> bool:
-        dates = read_dates(queries, graph, run, index)
-        return bool(dates) and _passes(msgspec.json.encode((in_full(reads[name]), dates)))
-
-    levels = read_levels(db, queries.graph, run, index)
-    for name in sorted(reads) if levels else ():
-        if warning := describe_surprises(db, levels, name, partial(has_own_partitions, name)):
-            yield warning
-
-
-@lru_cache(maxsize=256)
-def _passes(read_and_dates: bytes) -> bool:
-    """All elements and dates of a task get the same answer."""
-    return passes(*msgspec.json.decode(read_and_dates, type=tuple[DatasetRead, list[Dates]]))
+    return (*joined, *describe_repeated_hours(queries, graph, run, index))
 
 
 def with_format(assign: Assign) -> Assign:

@@ -1,4 +1,4 @@
-"""Finds the published readers of format 3 that would fail once a dataset is partitioned."""
+"""Finds the published readers that would fail once a dataset is partitioned."""
 
 from __future__ import annotations
 

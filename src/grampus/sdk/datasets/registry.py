@@ -243,7 +243,7 @@ class Datasets:
 
         Their depth is the number of `key=value` levels, or of the stars in "logs/*/*". The data
         passes through a temporary folder. Raises Refused if the dataset changes meanwhile.
-        It first warns about the readers in format 3 that would fail afterwards.
+        It first warns about the readers that would fail afterwards.
         """
         # Imported here, because other commands need no schedules or templates.
         from grampus.sdk.datasets.converted_readers import describe_failing_readers

@@ -1,4 +1,4 @@
-"""Refuses a read in `local(tick=...)` that a run with that date would fail for, in format 3."""
+"""Refuses a read in `local(tick=...)` that a run with that date would fail for."""
 
 from __future__ import annotations
 

@@ -14,7 +14,6 @@ from grampus.api.reruns.done_elsewhere import plan_done_elsewhere
 from grampus.api.reruns.latest_readers import describe_latest_readers
 from grampus.api.reruns.outdated_backfills import check_plan, describe_plan, make_repair
 from grampus.api.reruns.outdated_plan import OutdatedPlan, Wanted, plan_acceptance, plan_outdated
-from grampus.api.reruns.reloaded_windows import describe_reloads
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import no_workflow
@@ -80,7 +79,6 @@ async def _plan(
     notes = answer.notes + await backend.reads.query(backfill_notes, view.name, ticks, written)
     workflows = {view.name, *(workflow_of(schedule) for schedule, _ in plan.dates)}
     notes += await backend.reads.query(describe_latest_readers, workflows, rights.visible)
-    notes += await backend.reads.query(describe_reloads, plan.dates.keys(), rights.visible)
     return plan, wanted, answer.model_copy(update={"notes": notes, "obstacle": obstacle})
 
 

@@ -1,60 +1,104 @@
-"""Warns where the rules from before `format: 3` give a reader rows that it hardly means.
+"""Says where the earlier data rules apply, and what a reader of partitions sees under them.
 
-Those rules are frozen, so the reader still gets the rows. Each warning names the way out.
+Servers of 0.7 apply them to each definition without `data_rules`, and servers compare their
+ledgers. So they stay exactly as they are until the last server is upgraded. A reader records its
+*viewpoint*: the date and version of each workflow before it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from operator import attrgetter
 
-from grampus.domain.datasets.partition_names import depth_of, is_pattern
-from grampus.domain.datasets.partition_selection import (
-    ABSENT,
+import msgspec
+
+from grampus.domain.datasets.earlier_selection import (
     Awaited,
-    Histories,
-    Selected,
     Viewpoint,
+    select_states,
 )
-from grampus.ledger.runs.dataset_rows import VersionKey
-from grampus.ledger.runs.partition_rows import IN_VERSION, query_states, read_depth
+from grampus.domain.datasets.options import read_key
+from grampus.domain.datasets.partition_states import ABSENT
+from grampus.domain.workflow import Workflow
+from grampus.ledger.apply_versions import FIVE_RULES_VERSION
+from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs
+from grampus.ledger.runs.dataset_flow.writes import has_date
+from grampus.ledger.runs.dataset_rows import read_given, read_selectors, reader_index
+from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.partition_rows import (
+    StoredPartition,
+    read_given_partitions,
+    read_histories,
+    with_contents,
+)
 from grampus.storage.sqlite import Database
 
-OLDER_STATE = (
-    "a later date has changed {names}, but it gets the state from before that. With `format: 3`, it"
-    " gets the newest rows, and is outdated when they change"
-)
-LATER_DATES = (
-    "it gets {names} from later dates than the one that it waited for. If it filters by date or"
-    " wants all days, use {dataset}@latest in `reads`. Otherwise name each date's own days, as"
-    " `format: 3` requires"
-)
+_WROTE_IN_THIS_ROUND = """
+SELECT 1 FROM run r CROSS JOIN dataset_write w INDEXED BY dataset_write_by_top
+ON w.name = ? AND w.top = r.id AND w.round = r.round WHERE r.id = ? LIMIT 1
+"""
+_LATER_DATE_BETWEEN = """
+SELECT min(version) FROM dataset_write WHERE name = ?1 AND workflow = ?2 AND tick > ?3 AND top != ?4
+AND version <= ?5 AND version > (SELECT min(base) FROM dataset_left WHERE run = ?4 AND name = ?1)
+"""
 
 
-def find_older(view: Viewpoint, histories: Histories, selected: Selected) -> list[str]:
-    """Returns the partitions with a change by another run that the reader doesn't get."""
-    return [
-        part
-        for part, states in histories.items()
-        if any(
-            each.outdates and each.first not in selected.shown and each.top not in view.own_runs
-            for each in states
-        )
-    ]
+def knows_earlier_rules(db: Database) -> bool:
+    """Returns True while the cluster may still have a server of 0.7."""
+    version: int = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
+    return version < FIVE_RULES_VERSION
 
 
-def names_many(db: Database, key: VersionKey, selectors: Sequence[str]) -> bool:
-    """Returns True for a partitioned dataset's bare name, a pattern or a folder of partitions."""
-    if (depth := read_depth(db, key)) is None:
-        return False
-    return not selectors or any(is_pattern(each) or depth_of(each) < depth for each in selectors)
+def has_earlier_rules(db: Database, workflow: Workflow) -> bool:
+    return not workflow.data_rules and knows_earlier_rules(db)
 
 
-def find_later(
-    db: Database, name: str, selectors: Sequence[str], workflow: str, awaited: Awaited
-) -> list[str]:
-    """Returns the partitions that later dates of a workflow have written before the awaited date
-    did. Its reader sees those, for example after a reload."""
-    condition = f"{IN_VERSION} AND p.content > {ABSENT} AND p.is_dated AND p.date > {awaited.date}"
-    key = VersionKey(name, "", awaited.version)
-    states = query_states(db, "p.workflow", condition, key, selectors)
-    return [part for part, writer in states if writer == workflow]
+def as_awaited(db: Database, left: Input) -> Awaited:
+    """A later date can come between a run's writers, for example before a retry."""
+    name, _, version = left.key
+    later = db.value(_LATER_DATE_BETWEEN, (name, left.workflow, left.tick, left.top, version))
+    return Awaited(left.tick, later - 1 if later else version)
+
+
+def find_viewpoint(db: Database, inputs: Inputs, name: str) -> Viewpoint | None:
+    """Returns None if nothing ties the reader to a version."""
+    awaited = {
+        workflow: as_awaited(db, each) for workflow, each in inputs.last_dates.get(name, {}).items()
+    }
+    earlier, run = inputs.before.get(name, {}).get(inputs.workflow), inputs.top.run
+    own = earlier if earlier and earlier.writer else inputs.bases.get(name)
+    if own is None or own.key.trial:
+        return Viewpoint(awaited) if awaited else None
+    awaited[inputs.workflow] = as_awaited(db, own)
+    reused = db.query("SELECT top FROM dataset_left WHERE run = ? AND name = ?", (run, name))
+    return Viewpoint(
+        awaited,
+        inputs.workflow,
+        tuple(sorted({run, *(top for (top,) in reused)})),
+        own.key.version,
+        is_fresh=own is earlier and db.one(_WROTE_IN_THIS_ROUND, (name, run)) is not None,
+        is_dated=has_date(db, run),
+    )
+
+
+def read_viewpoint(db: Database, run: str, reader: int, name: str) -> Viewpoint | None:
+    sql = "SELECT viewpoint FROM partition_view WHERE run = ? AND idx = ? AND name = ?"
+    stored = db.value(sql, (run, reader, name))
+    return None if stored is None else msgspec.json.decode(stored, type=Viewpoint)
+
+
+def read_as_viewed(
+    db: Database, run: str, graph: Graph, index: int, name: str, *, is_write: bool
+) -> list[StoredPartition] | None:
+    """Like `read_given_partitions`, but from the reader's viewpoint if it has one."""
+    given = read_given_partitions(db, run, graph, index, name, is_write=is_write)
+    reader = reader_index(graph, index)
+    if given is None or is_write or (view := read_viewpoint(db, run, reader, name)) is None:
+        return given
+    key = read_given(db, run, reader, name)
+    assert key is not None
+    selectors = read_selectors(db, run, index, read_key(graph.task(index), name))
+    histories = read_histories(db, key, selectors, view.floor)
+    states = select_states(view, histories, set(selectors)).states
+    rows = [[part, x.content, x.first, x.at] for part, x in states.items() if x.content > ABSENT]
+    unchanged = [each for each in given if each.name not in histories]
+    return sorted([*unchanged, *with_contents(db, rows)], key=attrgetter("name"))

@@ -16,13 +16,13 @@ from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState
 from grampus.ledger.runs.apply.datasets.dated_partitions import warn_of_later_dates
+from grampus.ledger.runs.apply.datasets.earlier_reads import copy_view, record_view
 from grampus.ledger.runs.apply.datasets.handing_on import leave, record_seen
 from grampus.ledger.runs.apply.datasets.named_partitions import (
     has_other_element_read,
     link_named_partitions,
 )
 from grampus.ledger.runs.apply.datasets.partition_commits import add_partitions
-from grampus.ledger.runs.apply.datasets.partition_reads import copy_view, record_view
 from grampus.ledger.runs.apply.datasets.partition_stages import take_offer, why_bad_offer
 from grampus.ledger.runs.apply.datasets.snapshots import choose_from_snapshot
 from grampus.ledger.runs.apply.datasets.versions import Source, add_version, forget_ticks
@@ -30,6 +30,7 @@ from grampus.ledger.runs.apply.rows.warning_rows import add_warning, withdraw_wa
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, ReportAttempt
 from grampus.ledger.runs.dataset_flow.drafts import line_of
+from grampus.ledger.runs.dataset_flow.earlier_rules import has_earlier_rules, knows_earlier_rules
 from grampus.ledger.runs.dataset_flow.inputs import Inputs, lacks_period, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
 from grampus.ledger.runs.dataset_flow.rivals import find_rival
@@ -112,10 +113,10 @@ def give_versions(
         key = _select(tx, run, graph, reader, latest_key(db, name, line))
         if key.version or in_full(task.reads[name]).allow_missing:
             _record_use(tx, run, reader, key, (round, at, 0, 0, 0))
-            if graph.workflow.data_rules:
-                link_named_partitions(tx, run, reader, key)
-            else:
+            if has_earlier_rules(db, graph.workflow):
                 record_view(tx, run, graph, reader, key)
+            else:
+                link_named_partitions(tx, run, reader, key)
 
 
 def _withdraw_order_warning(tx: RunTransaction, run: str, index: int, name: str) -> None:
@@ -134,8 +135,8 @@ def _select(
     if latest.name in as_latest or read_ordering(tx.db, graph, run) is None:
         return latest
     levels, choice = read_levels(tx.db, tx.find_graph, run, index), None
-    if graph.workflow.data_rules and not writes and read_shape(tx.db, latest):
-        choice = Choice(latest)  # Rule 1 of `format: 3`.
+    if not writes and read_shape(tx.db, latest) and not has_earlier_rules(tx.db, graph.workflow):
+        choice = Choice(latest)  # Rule 1.
     elif not writes:
         choice = choose_from_snapshot(tx, levels, latest.name)
     key, warning = choice or choose(tx.db, Inputs(tx.db, levels), latest, writes=writes)
@@ -201,7 +202,8 @@ def inherit_versions(tx: RunTransaction, at: int, run: str, graph: Graph, source
         for name in sorted(task.reads) if task.name in before.index else ():
             if key := read_given(tx.db, source, before.index[task.name], name):
                 _record_use(tx, run, index, key, (0, at, 0, 0, 0))
-                copy_view(tx.db, (source, before.index[task.name]), run, index)
+                if knows_earlier_rules(tx.db):
+                    copy_view(tx.db, (source, before.index[task.name]), run, index)
 
 
 def release_datasets(tx: RunTransaction, session: int, n: int) -> None:

@@ -1,4 +1,4 @@
-"""Rule 5 of `format: 3`: only a run with a date stands for that date.
+"""Rule 5 of data: only a run with a date stands for that date.
 
 So a run by hand can't change a partition that its workflow has written for a date, and a date warns
 when it changes what a later one has written. The rule follows the writer's top run.
@@ -13,6 +13,7 @@ from grampus.domain.datasets.runs_by_hand import GIVEN_DAY, describe_missing_tic
 from grampus.ledger.runs.apply.datasets.partition_commits import Commit, find_overwritten
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_flow.earlier_rules import has_earlier_rules
 from grampus.ledger.runs.dataset_flow.inputs import END, Level, read_levels
 from grampus.ledger.runs.dataset_flow.writes import has_date, has_mark, how_started
 from grampus.ledger.runs.dataset_rows import trial_of_line
@@ -78,4 +79,4 @@ def _find_top(tx: RunTransaction, run: str, commit: Commit) -> Level | None:
     if trial_of_line(commit.line):
         return None
     top = read_levels(tx.db, tx.find_graph, run, END)[-1]
-    return top if top.graph.workflow.data_rules else None
+    return None if has_earlier_rules(tx.db, top.graph.workflow) else top

@@ -1,4 +1,4 @@
-"""Rule 4 of `format: 3`: a date is outdated when a partition that it names changes.
+"""Rule 4 of data: a date is outdated when a partition that it names changes.
 
 A reader gets the newest state when it starts, and its run gets a link for each name, such as
 `#sales/day=5`. So every later change is one that it has missed, whoever has made it. A commit marks

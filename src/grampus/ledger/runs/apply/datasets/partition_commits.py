@@ -11,15 +11,19 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.domain.datasets.partition_names import LOOSE, MAX_PARTITIONS, depth_of, have_other_keys
-from grampus.domain.datasets.partition_selection import ABSENT
+from grampus.domain.datasets.partition_states import ABSENT
 from grampus.domain.datasets.versions import Content
 from grampus.ids import content_hash
-from grampus.ledger.runs.apply.datasets.named_partitions import outdate_naming_dates
-from grampus.ledger.runs.apply.datasets.partition_gaps import find_gaps
-from grampus.ledger.runs.apply.datasets.partition_links import (
+from grampus.ledger.runs.apply.datasets.earlier_outdating import (
+    StateGroups,
     Writer,
-    outdate_all_readers,
+    Written,
+    group_states,
     outdate_readers,
+)
+from grampus.ledger.runs.apply.datasets.named_partitions import outdate_naming_dates
+from grampus.ledger.runs.apply.datasets.partition_links import (
+    outdate_all_readers,
     update_undone_partitions,
 )
 from grampus.ledger.runs.apply.datasets.versions import (
@@ -29,7 +33,8 @@ from grampus.ledger.runs.apply.datasets.versions import (
     insert_version,
 )
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.dataset_flow.writes import has_date, how_started
+from grampus.ledger.runs.dataset_flow.earlier_rules import knows_earlier_rules
+from grampus.ledger.runs.dataset_flow.writes import has_date
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
     latest_key,
@@ -241,25 +246,20 @@ def _add_states(
     db, sql = tx.db, "SELECT workflow, top, tick FROM dataset_write WHERE name = ? AND version = ?"
     workflow, top, tick = ("", "", 0) if key.trial else db.one(sql, (key.name, key.version))
     is_dated = has_date(db, top)
-    # An event's run has a date if it has followers, but that only says when the event came.
-    start = how_started(db, top) if top else None
-    is_planned = not top or (is_dated and start != "by an event")
-    new = {x.part: x.content for x in differences if x.old_date is None and x.part != LOOSE}
-    gaps = set() if is_planned else find_gaps(db, key.name, new, is_by_hand=start == "by hand")
-    groups: dict[tuple[int | None, int | None, bool], dict[str, int]] = {}
-    for each in differences:
-        date: int | None = tick
-        concerns: int | None = tick
-        if not is_planned:  # Filling a gap counts like a put.
-            inherited, concerns = (0, 0) if each.part in gaps else (each.old_date, each.concerned)
-            date = tick if is_dated else inherited
-        outdates = _outdates(commit, each, tick if is_dated else None)
-        groups.setdefault((date, concerns, outdates), {})[each.part] = each.content
+    has_earlier_readers = knows_earlier_rules(db)
+    groups: StateGroups = {}
+    if has_earlier_readers:
+        written = {each.part: _as_written(commit, each, top) for each in differences}
+        groups = group_states(db, key.name, top, tick, written)
+    else:
+        for each in differences:
+            kind = tick if is_dated else None, None, _is_change(commit, each, top)
+            groups.setdefault(kind, {})[each.part] = each.content
     db.execute(_CLOSE, (*key, as_json([each.part for each in differences])))
     for (date, concerns, outdates), ids in groups.items():
         state = at, workflow, top, date, is_dated, outdates, concerns
         db.execute(_INSERT, (*key, as_json(ids), *state))
-        if outdates and not key.trial:
+        if has_earlier_readers and outdates and not key.trial:
             outdate_readers(tx, key.name, ids, concerns, Writer(workflow, tick, date or 0))
     if not key.trial:
         if changed := [each.part for each in differences if _is_change(commit, each, top)]:
@@ -267,7 +267,7 @@ def _add_states(
 
 
 def _is_change(commit: Commit, change: _Difference, top: str) -> bool:
-    """For `format: 3`: other bytes, or a new or emptied partition. Only a run empties one."""
+    """Returns True for other bytes, and a new or emptied partition. Only a run empties one."""
     if change.part == LOOSE or commit.converts:
         return False
     if change.content == ABSENT:
@@ -275,12 +275,10 @@ def _is_change(commit: Commit, change: _Difference, top: str) -> bool:
     return change.old.fingerprint != change.new.fingerprint
 
 
-def _outdates(commit: Commit, change: _Difference, date: int | None) -> bool:
-    if change.part == LOOSE or commit.converts:
-        return False
-    if change.content == ABSENT:  # Unless a date takes back its own rows, that is a drop.
-        return commit.goes_back or date == change.old_date
-    return change.old.fingerprint != change.new.fingerprint
+def _as_written(commit: Commit, change: _Difference, top: str) -> Written:
+    is_change = _is_change(commit, change, top)
+    is_emptied = is_change and change.content == ABSENT and not commit.goes_back
+    return Written(change.content, change.old_date, change.concerned, is_change, is_emptied)
 
 
 def plan_going_back(

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from functools import partial
+from functools import lru_cache, partial
+
+import msgspec
 
 from grampus.domain.flow.elements import task_index
 from grampus.domain.flow.own_partition_advice import DatedRead
 from grampus.domain.flow.own_partitions import Dates, daily, find_dates, unexplained_reads
+from grampus.domain.validation.earlier_definitions import implied_dates
 from grampus.ledger.runs.dataset_flow.drafts import line_of
+from grampus.ledger.runs.dataset_flow.earlier_rules import has_earlier_rules
 from grampus.ledger.runs.dataset_flow.inputs import read_levels
 from grampus.ledger.runs.dataset_flow.writes import has_date
 from grampus.ledger.runs.dataset_rows import VersionKey, latest_key
@@ -27,8 +31,8 @@ WHERE r.id = ? AND v.trial
 def find_dated_reads(
     queries: RunQueries, graph: Graph, run: str, index: int, *, only_bare: bool = False
 ) -> list[DatedRead]:
-    """Returns none outside format 3, and none for a run without a date."""
-    if not (graph.workflow.data_rules and graph.has_datasets):
+    """Returns none for a run without a date."""
+    if not graph.has_datasets or has_earlier_rules(queries.database, graph.workflow):
         return []
     db, task = queries.database, graph.workflow.tasks[task_index(index)]
     reads = {
@@ -37,7 +41,7 @@ def find_dated_reads(
     examples = {x: read_example(db, latest_key(db, x, line_of(db, run))) for x in reads}
     if all(example is None for example in examples.values()):
         return []
-    if not (dates := read_dates(queries, graph, run, index)):
+    if not (dates := _read_dates(queries, graph, run, index) or implied_dates(graph.workflow)):
         return []
     return [
         DatedRead.of(graph.workflow, task, name, dates, example)
@@ -46,14 +50,21 @@ def find_dated_reads(
     ]
 
 
-def refuse_whole_tables(queries: RunQueries, graph: Graph, run: str, index: int) -> str:
-    """Returns why an attempt can't read a dataset by its bare name, or "". Such a task has needed
-    no decision of the leader, and its check renders no template of a user."""
-    found = find_dated_reads(queries, graph, run, index, only_bare=True)
-    return found[0].reason() if found else ""
+def refuse_at_start(queries: RunQueries, graph: Graph, run: str, index: int) -> str:
+    """Returns why an attempt can't have its reads, or "". This covers the reads that the leader
+    hasn't checked when it named the task's partitions: those of a bare name, and those of a task
+    that may have become ready under the earlier rules."""
+    found = find_dated_reads(queries, graph, run, index, only_bare=bool(graph.workflow.data_rules))
+    return next(filter(None, (_reason_of(msgspec.json.encode(each)) for each in found)), "")
 
 
-def read_dates(queries: RunQueries, graph: Graph, run: str, index: int) -> list[Dates]:
+@lru_cache(maxsize=256)
+def _reason_of(read: bytes) -> str:
+    """All elements and dates of a task get the same answer."""
+    return msgspec.json.decode(read, type=DatedRead).reason()
+
+
+def _read_dates(queries: RunQueries, graph: Graph, run: str, index: int) -> list[Dates]:
     """Returns the dates to which a task's run belongs, or none if its top run has no date."""
     top = read_levels(queries.database, queries.graph, run, index)[-1]
     if not _has_date(queries.database, top.run):

@@ -55,7 +55,7 @@ class OpenWork(Struct, frozen=True):
     #: The arguments that a bound call can pass.
     arguments: dict[str, Value] = {}
     tick_covered: int | None = None
-    #: In format 3: the reads that have to name their date's own partitions.
+    #: The reads that have to name their date's own partitions.
     dated_reads: Sequence[DatedRead] = ()
 
 

@@ -1,4 +1,4 @@
-"""Finds the versions with a replaced partition that a reader needs, so retention keeps them."""
+"""Finds the replaced partitions that readers need under the earlier data rules, for retention."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from grampus.domain.datasets.partition_selection import Awaited, Viewpoint
+from grampus.domain.datasets.earlier_selection import Awaited, Viewpoint
 from grampus.storage.sqlite import Database
 
 #: The spans of the replaced states, with who wrote each, and who replaced it.

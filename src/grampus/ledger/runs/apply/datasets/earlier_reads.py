@@ -1,30 +1,31 @@
-"""Records how a starting reader sees a partitioned dataset, and what it names. Needs version 13.
+"""Records how a starting reader sees a partitioned dataset under the earlier data rules.
 
 That happens once for a whole `map`. The leader then works out each attempt's partitions.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from posixpath import commonprefix
 
 from msgspec.structs import replace
 
+from grampus.domain.datasets.earlier_selection import Viewpoint, select_states
 from grampus.domain.datasets.partition_names import is_pattern
-from grampus.domain.datasets.partition_selection import Viewpoint, select_states
-from grampus.ledger.runs.apply.datasets.later_dates import find_later_dates
+from grampus.domain.datasets.partition_states import ABSENT
+from grampus.domain.schedules.outdated import PARTITIONS
 from grampus.ledger.runs.apply.datasets.link_names import (
     link_reader,
     read_named,
 )
-from grampus.ledger.runs.apply.datasets.partition_links import link_later_dates
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_flow.earlier_rules import find_viewpoint
 from grampus.ledger.runs.dataset_flow.inputs import Inputs, read_levels
-from grampus.ledger.runs.dataset_flow.viewpoints import find_viewpoint
 from grampus.ledger.runs.dataset_flow.writes import has_date
 from grampus.ledger.runs.dataset_rows import VersionKey, read_selectors
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import (
+    IN_VERSION,
     as_json,
     names_partitions,
     read_histories,
@@ -35,6 +36,18 @@ from grampus.storage.sqlite import Database
 
 #: A task that names more partitions or patterns counts as naming one pattern that covers them.
 MAX_NAMES, MAX_PATTERNS = 1_000, 50
+#: The names in ?4 that a single date after ?5 has written, but not in the workflow ?6. A name can
+#: also be a folder. `only_writer` is set for a partition with no state from anywhere else.
+_OF_ONE_LATER_DATE = f"""
+SELECT n.value, min(p.date) FILTER (WHERE p.is_dated) AS its_date, min(p.first), iif(
+    min(p.is_dated AND p.part = n.value) AND min(p.workflow) = max(p.workflow), min(p.workflow), ''
+) AS only_writer
+FROM json_each(?4) n CROSS JOIN dataset_partition p INDEXED BY sqlite_autoindex_dataset_partition_1
+ON p.name = ?1 AND p.line = ?2 AND p.part >= n.value AND p.part < n.value || '0'
+WHERE (p.part = n.value OR p.part > n.value || '/') AND p.first <= ?3 GROUP BY n.value
+HAVING its_date > ?5 AND its_date = max(p.date) FILTER (WHERE p.is_dated)
+AND NOT max(p.workflow = ?6) AND max(p.content > {ABSENT} AND {IN_VERSION}) ORDER BY n.value
+"""
 
 
 def record_view(tx: RunTransaction, run: str, graph: Graph, reader: int, key: VersionKey) -> None:
@@ -62,8 +75,8 @@ def record_view(tx: RunTransaction, run: str, graph: Graph, reader: int, key: Ve
     link = inputs.top.run, inputs.path(inputs.levels[0]), VersionKey(name, "", seen)
     link_reader(db, *link, selectors, date)
     if named and not key.trial:
-        later = find_later_dates(db, key, named, inputs.workflow, date, view if is_tied else None)
-        link_later_dates(db, *link, dict(later[:MAX_NAMES]))
+        later = _find_later_dates(db, key, named, inputs.workflow, date, view if is_tied else None)
+        _link_later_dates(db, *link, dict(later[:MAX_NAMES]))
 
 
 def _within_limits(selectors: Sequence[str]) -> Sequence[str]:
@@ -103,3 +116,37 @@ def _settle(
 def copy_view(db: Database, source: tuple[str, int], run: str, index: int) -> None:
     sql = "INSERT OR REPLACE INTO partition_view SELECT ?, ?, name, viewpoint FROM partition_view"
     db.execute(f"{sql} WHERE run = ? AND idx = ?", (run, index, *source))
+
+
+def _find_later_dates(
+    db: Database,
+    key: VersionKey,
+    selectors: Iterable[str],
+    workflow: str,
+    date: int,
+    view: Viewpoint | None,
+) -> list[tuple[str, int]]:
+    """Returns selectors with their dates. `workflow`, `date` and `view` are the reader's.
+
+    Changes otherwise only outdate their own date and later ones, so that repairs come to an end.
+    This only counts what a reader names without a pattern, and just one date has written."""
+    names = as_json([each for each in selectors if not is_pattern(each)])
+    rows = db.query(_OF_ONE_LATER_DATE, (*key, names, date, workflow))
+    return [
+        (name, later_date)
+        for name, later_date, first_version, only_writer in rows
+        if view is None or _gets_reload(view, only_writer, first_version)
+    ]
+
+
+def _gets_reload(view: Viewpoint, writer: str, first_version: int) -> bool:
+    """A follower gets a later date only for a partition that has no state meant for it."""
+    return writer in view.awaited and first_version > view.awaited[writer].version
+
+
+def _link_later_dates(
+    db: Database, run: str, via: str, seen: VersionKey, dates: Mapping[str, int]
+) -> None:
+    """Call it after `link_reader`, with a date for some selectors."""
+    sql = "INSERT INTO run_link SELECT ?1, ?2, ?3 || key, value, value, ?4, '' FROM json_each(?5)"
+    db.execute(sql, (run, via, f"{PARTITIONS}{seen.name}/", seen.version, as_json(dates)))

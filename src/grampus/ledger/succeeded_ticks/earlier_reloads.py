@@ -1,7 +1,7 @@
-"""Lets a run that somebody starts by hand stand for the newest date. Needs apply version 13.
+"""Lets a run by hand stand for the newest date, under the earlier data rules.
 
-That is how people correct a load. It only counts with that date's params, and only for datasets: it
-starts no follower, and doesn't make a failed date succeed. With `format: 3`, it never counts.
+Such a *reload* only counts with that date's params, and only for datasets: it starts no follower,
+and doesn't make a failed date succeed.
 """
 
 from __future__ import annotations
@@ -11,9 +11,11 @@ import msgspec
 from grampus.domain.datasets.runs_by_hand import OTHER_DATA
 from grampus.domain.flow.reused_results import changed_params
 from grampus.domain.run import RunState, TaskState
+from grampus.domain.workflow import Workflow
 from grampus.ledger.runs.apply.datasets.date_versions import reload_date
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import is_unpublished
+from grampus.ledger.runs.dataset_flow.earlier_rules import has_earlier_rules
 from grampus.ledger.runs.dataset_flow.writes import has_mark, how_started
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.events import RunFinished, TaskFinished
@@ -29,9 +31,6 @@ SELECT max(tick) FROM (SELECT max(tick) AS tick FROM run_tick WHERE workflow = ?
 _PARAMS = """
 SELECT r.params, max(r.seq) FROM run_tick t CROSS JOIN run r ON r.id = t.run
 WHERE t.workflow = ? AND r.version > ? AND r.version <= ? AND t.tick = ? GROUP BY t.schedule
-"""
-_RELOADED_BY = """
-SELECT used, date FROM tick_version WHERE name = ? AND version = ? AND before_reload < version
 """
 _END_OF_TIME = 2**62
 #: How many runs that have overtaken a date's own are looked at. Readers warn about any others.
@@ -73,14 +72,6 @@ def record_early_reloads(tx: RunTransaction, event: RunFinished, workflow: str, 
             _reload(tx, run, date, names_of(tx.db, workflow), event.revision)
 
 
-def outdate_users_of_reloads(tx: RunTransaction, dataset: str, versions: list[int]) -> None:
-    """Call it for versions that were undone or brought back. If one was a reload, its date still
-    stands, but has other data now."""
-    for version in versions:
-        for name, date in tx.db.query(_RELOADED_BY, (dataset, version)):
-            stamp(tx, name, date, tx.batch.revision)
-
-
 def _reload(tx: RunTransaction, run: str, date: int, names: list[str], revision: int) -> None:
     for name in names:
         if reload_date(tx, run, date, name):
@@ -94,20 +85,24 @@ def find_newest_date(db: Database, workflow: str, tick: int) -> int | None:
 
 
 def _find_date(tx: RunTransaction, run: str, workflow: str) -> int | None:
-    """Returns the date that a run reloads: the newest one, if that had the same params. A param
-    that has been added since needs its default."""
     db, sql = tx.db, "SELECT tick, params, workflow, version FROM run WHERE id = ?"
     if how_started(db, run) != "by hand":
         return None
     tick, params, *version = db.one(sql, (run,))
     definition = tx.graph(*version).workflow
-    if definition.data_rules or has_mark(db, run, OTHER_DATA):
+    if not has_earlier_rules(db, definition) or has_mark(db, run, OTHER_DATA):
         return None
-    defaults = {each.name: each.default for each in definition.params}
     date = find_newest_date(db, workflow, tick)
-    for life in lives_of(db, workflow):
-        for of_date, _ in db.query(_PARAMS, (*life, date)):
-            expected = defaults | msgspec.json.decode(of_date)
-            if not changed_params(expected, msgspec.json.decode(params)):
-                return date
-    return None
+    return date if had_params(db, workflow, date, definition, params) else None
+
+
+def had_params(
+    db: Database, workflow: str, date: int | None, definition: Workflow, params: bytes
+) -> bool:
+    """Returns True if a date had these params. One that has been added since needs its default."""
+    defaults = {each.name: each.default for each in definition.params}
+    return any(
+        not changed_params(defaults | msgspec.json.decode(of_date), msgspec.json.decode(params))
+        for life in lives_of(db, workflow)
+        for of_date, _ in db.query(_PARAMS, (*life, date))
+    )

@@ -1,4 +1,13 @@
-"""Selects the state of each partition that a reader gets. `ledger/DESIGN.md` has the rules."""
+"""Selects the state of each partition that a reader gets under the earlier data rules.
+
+1. It gets the newest state that is meant for it. All are, except those that later dates of the
+   workflows before it, or later tasks of its run, have written since.
+2. A partition that a later date has created is only shown if the reader names it exactly, or if one
+   of its dates has written it too.
+3. What its own run has just written, it gets exactly.
+4. Among the partitions that it names, a commit is seen whole or not at all.
+5. In place of an expired state, it gets the latest one.
+"""
 
 from __future__ import annotations
 
@@ -8,32 +17,7 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
-#: In place of a content's ID: the partition doesn't exist, or that state is no longer kept.
-ABSENT, EXPIRED = 0, -1
-
-
-class PartitionState(NamedTuple):
-    """What one commit has made of a partition."""
-
-    content: int
-    #: The version that the commit has added, and when.
-    first: int
-    at: int
-    #: The version that has written the content. That is an earlier one after going back.
-    origin: int
-    #: The writer's workflow and run. Both are "" for a put.
-    workflow: str
-    top: str
-    #: The writer's date, or 0 for a put. A run without one takes it from the state before, and has
-    #: None if the partition is new, or 0 if it fills a gap.
-    date: int | None
-    is_dated: bool
-    #: False if it has the same data as the state before, or drops the partition.
-    outdates: bool
-
-
-#: The states of each partition, from the oldest.
-Histories = Mapping[str, Sequence[PartitionState]]
+from grampus.domain.datasets.partition_states import ABSENT, EXPIRED, Histories, PartitionState
 
 
 class Awaited(NamedTuple):
@@ -80,8 +64,6 @@ class Selected(NamedTuple):
     #: The commits that the reader sees, and those that it must not see.
     shown: set[int]
     hidden: set[int]
-    #: The partitions for which it gets the latest state instead of one that has expired.
-    expired: list[str]
 
 
 def select_states(view: Viewpoint, histories: Histories, named: Container[str]) -> Selected:
@@ -91,7 +73,7 @@ def select_states(view: Viewpoint, histories: Histories, named: Container[str]) 
         for state in states:
             commits[state.first].append((part, state))
     hidden = _find_overwrites(view, commits)
-    shown, expired = set(view.shown), list[str]()
+    shown = set(view.shown)
     for part, states in histories.items():
         visible = [each for each in states if each.first not in hidden]
         shown.update(each.first for each in _wanted(view, visible, part in named))
@@ -104,8 +86,7 @@ def select_states(view: Viewpoint, histories: Histories, named: Container[str]) 
             if state.content == EXPIRED and state is not histories[part][-1]
         ]
         if not lost:
-            return Selected(chosen, shown, hidden - shown, expired)
-        expired += lost
+            return Selected(chosen, shown, hidden - shown)
         shown.update(histories[part][-1].first for part in lost)
 
 
@@ -148,43 +129,3 @@ def _add_foundations(shown: set[int], commits: _Commits) -> None:
             for part, state in commits[version]:
                 if state.content != ABSENT:
                     built_on[part] = max(built_on.get(part, 0), state.origin)
-
-
-def find_mixed(view: Viewpoint, histories: Histories, selected: Selected) -> list[str]:
-    """Returns the partitions in which the reader gets another date's write on top of its own."""
-    mixed = []
-    for part, chosen in selected.states.items():
-        states = [each for each in histories[part] if each.first <= chosen.origin]
-        if chosen.content != ABSENT and _is_mixed(view, states):
-            mixed.append(part)
-    return mixed
-
-
-def _is_mixed(view: Viewpoint, states: list[PartitionState]) -> bool:
-    has_meant, written_by = False, set[str]()
-    for state in states:
-        if not view.is_meant(state):
-            if has_meant:
-                return True
-            continue
-        has_meant = True
-        if state.is_dated and (awaited := view.awaited.get(state.workflow)):
-            if state.date == awaited.date:
-                written_by.add(state.workflow)
-            elif state.workflow in written_by and state.first > awaited.version:
-                return True
-    return False
-
-
-def find_passed_over(view: Viewpoint, histories: Histories, selected: Selected) -> list[str]:
-    """Returns the partitions with a correction that the reader doesn't get. Runs of one workflow
-    that each write and then read may overlap, so that is left out."""
-    return [
-        part
-        for part, states in histories.items()
-        if any(
-            each.first in selected.hidden and each.outdates and view.is_meant(each)
-            for each in states
-            if not (view.is_fresh and each.workflow == view.workflow)
-        )
-    ]

@@ -1,0 +1,76 @@
+"""Finds the workflows that were last published under the earlier data rules, and what they face."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from grampus.domain.datasets.latest import written_by
+from grampus.domain.flow.own_partitions import daily, find_dates
+from grampus.domain.health.condition import Condition
+from grampus.domain.validation.dated_reads import check_reads, datasets_to_check
+from grampus.domain.validation.earlier_definitions import find_new_waits, implied_dates
+from grampus.domain.workflow import Workflow
+from grampus.ledger.runs.dataset_flow.earlier_rules import knows_earlier_rules
+from grampus.ledger.runs.dataset_rows import latest_key
+from grampus.ledger.runs.graph_cache import read_definition
+from grampus.ledger.runs.partition_rows import as_json
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.windows import newest_version
+from grampus.ledger.runs.queries.work.dated_reads import read_example
+
+_EARLIER = """
+SELECT w.name, v.content FROM json_each(?) j CROSS JOIN workflow w ON w.name = j.value
+CROSS JOIN workflow_version v ON v.name = w.name AND v.version = w.version
+WHERE NOT w.deleted AND CAST(v.content AS TEXT) ->> 'data_rules' IS NULL
+"""
+_WITH_DATASETS = """
+SELECT w.name FROM workflow w CROSS JOIN workflow_version v USING (name, version)
+WHERE NOT w.deleted AND (instr(v.content, CAST('"reads":' AS BLOB))
+    OR instr(v.content, CAST('"writes":' AS BLOB)))
+AND CAST(v.content AS TEXT) ->> 'data_rules' IS NULL ORDER BY w.name
+"""
+
+
+def read_earlier(queries: RunQueries, names: Sequence[str]) -> dict[str, Workflow]:
+    """Returns the newest version of each of these workflows, if it is from the earlier rules."""
+    rows = queries.database.query(_EARLIER, (as_json(names),))
+    return {name: read_definition(content) for name, content in rows}
+
+
+def list_earlier_users(queries: RunQueries) -> list[str] | None:
+    """Returns those that may use datasets, or None while the earlier rules still apply."""
+    if knows_earlier_rules(queries.database):
+        return None
+    return [name for (name,) in queries.database.query(_WITH_DATASETS)]
+
+
+def judge_earlier(queries: RunQueries, name: str) -> Condition | None:
+    """Returns a condition if the workflow is from the earlier rules, and the five affect it."""
+    if (workflow := read_earlier(queries, [name]).get(name)) is None:
+        return None
+    db = queries.database
+    found = {x: read_example(db, latest_key(db, x, "")) for x in datasets_to_check(workflow)}
+    tables = {dataset: example for dataset, example in found.items() if example is not None}
+    own_dates = find_dates(workflow, workflow, partial(newest_version, queries))
+    dates = own_dates or implied_dates(workflow)
+    written = sorted({dataset for task in workflow.tasks for dataset in written_by(task)})
+    remedy, severity = "publish it again", "warning"
+    if refused := next(check_reads(workflow, dates or daily(workflow), tables), None):
+        change = f"its runs with a date fail, because {refused.field} is the same for two dates"
+        remedy = "name each date's own partitions there, or read @latest, and publish it again"
+        if dates:
+            remedy += ". If you publish it unchanged, the error has the lines to paste"
+            severity = "error"
+    elif waits := find_new_waits(workflow):
+        change = "it needs a change before you can publish it again"
+        remedy = f"{waits[0].message}. Then publish it again"
+    elif own_dates and written:
+        change = f"a run by hand no longer reloads a date of {', '.join(written)}"
+        remedy = "pass --tick when you correct a date, and publish it again"
+    elif tables and dates:
+        change = f"it now also gets the rows that later dates add to {', '.join(sorted(tables))}"
+    else:
+        return None
+    cause = f"{name} was published under the earlier rules of data, and {change}"
+    return Condition("earlier_data_rules", name, cause, remedy, severity)
