@@ -83,8 +83,8 @@ def replay(log):
 
 
 def limited_to(version, log):
-    """Returns the log that a cluster would have whose servers know only `version`."""
-    known, entries = tags_of_version(version), []
+    """Returns the log that a cluster would have that has always been at `version`."""
+    known, entries = tags_of_version(version), [[encode_command(RaiseVersion(0, version))]]
     for entry in log.entries:
         commands = []
         for command in entry:
