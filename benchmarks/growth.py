@@ -1,4 +1,4 @@
-"""Measures how the processor time grows with ten times the work: loading a project in format 2, and
+"""Measures how the processor time grows with ten times the work: loading a project, and
 listing an experiment. With a commit, it also compares `grampus submit -- true` with that one.
 
     python -m benchmarks.growth [COMMIT]

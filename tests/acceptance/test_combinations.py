@@ -119,7 +119,7 @@ def test_a_refused_graph_suggests_the_dynamic_form(path, program, dynamic):
     assert any("dynamic=True" in each.message for each in problems), problems
 
 
-def test_a_run_shows_changed_types_and_invented_zeros(client, tmp_path):
+def test_a_run_keeps_types_and_shows_invented_zeros(client, tmp_path):
     (path := tmp_path / "single.py").write_text(
         "from grampus import shell, task, workflow\n"
         "@task\ndef kind(x): return type(x).__name__\n"
@@ -128,7 +128,6 @@ def test_a_run_shows_changed_types_and_invented_zeros(client, tmp_path):
         "    shell('test {{ tasks.kind.output | int }} = 0')\n"
     )
     run = client.start(path, wait=True)
-    assert (run.state, client.result(run, "kind")) == ("SUCCEEDED", "list")
-    retyped, zero = warnings_of(client, run)
-    assert "gets the tuple in `x` as plain JSON" in retyped
+    assert (run.state, client.result(run, "kind")) == ("SUCCEEDED", "tuple")
+    (zero,) = warnings_of(client, run)
     assert "`| int` replaced a value" in zero

@@ -1,7 +1,10 @@
 """Tests the problems of a trace, which have the line of the user's call."""
 
 from __future__ import annotations
+import __future__
 
+import ast
+import linecache
 import operator
 from string import Template
 from typing import Any
@@ -248,3 +251,34 @@ def test_wrong_decorators_are_told() -> None:
         task(load)
     with pytest.raises(TypeError, match="name is given as"):
         workflow("nightly")
+
+
+CELL = """\
+import grampus
+%s
+@grampus.workflow
+def flow(n: int = 1):
+    %s
+"""
+
+
+def run_cell(monkeypatch: pytest.MonkeyPatch, source: str, flags: int) -> Any:
+    """Like IPython, compiles each statement by itself, and keeps the source in `linecache`."""
+    file, names = "/tmp/ipykernel_1/1.py", dict[str, Any]()
+    monkeypatch.setitem(linecache.cache, file, (len(source), None, source.splitlines(True), file))
+    for statement in ast.parse(source).body:
+        if not isinstance(statement, ast.Expr):
+            exec(compile(ast.Module([statement], []), file, "exec", flags, True), names)
+    return names["flow"]
+
+
+@pytest.mark.parametrize("flags", [0, __future__.annotations.compiler_flag])
+@pytest.mark.parametrize("top", ["", "await ready()"])
+def test_the_cell_of_a_notebook_is_checked_like_a_file(
+    monkeypatch: pytest.MonkeyPatch, top: str, flags: int
+) -> None:
+    call = "grampus.shell('true', name='a')"
+    assert run_cell(monkeypatch, CELL % (top, call), flags).trace().problems == ()
+    wrong = run_cell(monkeypatch, CELL % (top, f"if {call} is None: pass"), flags)
+    (problem,) = wrong.trace().problems
+    assert ("tests the placeholder" in problem.message, problem.line) == (True, 5)

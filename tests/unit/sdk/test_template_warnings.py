@@ -5,6 +5,7 @@ from datetime import date
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from grampus import task, template, workflow
 from grampus.errors import InvalidInput, UsageError
@@ -138,3 +139,11 @@ def test_a_dynamic_workflow_refuses_it(case):
 
 def test_a_dynamic_workflow_passes_its_param_instead():
     assert dynamic.local(case="param", tick=TICK).outputs["dynamic"] == repr(date(2026, 11, 5))
+
+
+def test_a_dynamic_workflow_that_was_published_earlier_still_gets_the_braces(monkeypatch):
+    traced = dynamic.trace()
+    stored = replace(traced, workflow=replace(traced.workflow, data_rules=0))
+    monkeypatch.setattr(dynamic, "trace", lambda: stored)
+    with pytest.warns(UserWarning, match="keeps its braces"):
+        assert TEXT in str(dynamic.local(case="argument").outputs)

@@ -37,8 +37,8 @@ def library_of(kind: type) -> str:
 
 
 def refuse_lazy(kind: type) -> None:
-    """Raises TaskFailure for a query. Those of polars can be pickled, so outside format 2 they only
-    cause a warning, and published workflows keep working."""
+    """Raises TaskFailure for a query. Those of polars can be pickled, so outside a project they
+    only cause a warning, and published workflows keep working."""
     library = library_of(kind)
     if (method := _LAZY.get((library, kind.__name__))) is None:
         return
