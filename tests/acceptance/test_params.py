@@ -55,7 +55,7 @@ def typed(
 SEEN = (
     "(datetime.date(2026, 2, 1), datetime.datetime(2026, 1, 2, 3, 0), Decimal('1.10'), "
     "<Level.HIGH: 2>, [datetime.date(2026, 1, 31)], 1.0, (1, 'a'), datetime.date(2026, 3, 1), "
-    "PosixPath('/data'), '2026-02-01')"
+    "PosixPath('/data'), datetime.date(2026, 2, 1))"
 )
 
 

@@ -49,6 +49,7 @@ def test_refused_dags_stop_a_deployment_and_are_never_pruned(cli, monkeypatch):
     monkeypatch.setattr(DagReader, "_read_dags", lambda *args: files)
     Path("airflow.yaml").write_text("airflow: 3")
     Path("own.yaml").write_text("workflow: own\ntasks: {a: {shell: 'true'}}")
+    Path("grampus.yaml").write_text("project: repo\nformat: 3\nworkflows: [own.yaml]")
 
     def deployed():
         return [each["name"] for each in json.loads(cli("workflow", "list", "-o", "json")[1])]

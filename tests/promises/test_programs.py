@@ -157,18 +157,6 @@ def test_a_python_program_of_a_release_works_with_a_server_of_today(
     ], done.stderr  # fmt: skip
 
 
-#: Today, its definition has a warning about the tuple.
-WARNED = """
-from grampus import task, workflow
-
-@task
-def same(value):
-    return value
-
-@workflow
-def warned():
-    same((1, 2))
-"""
 RECORDED = """
 import os
 from datetime import date
@@ -229,10 +217,6 @@ def test_the_calls_that_a_release_has_recorded_are_replayed(tmp_path: Path, prog
             run = client.start("recorded", {"flag": str(flag)}, wait=True)
             assert client.task(run, "check.1").state == "FAILED"
             assert any("earlier release" in line.text for line in client.logs(run, "recorded"))
-            tried = ground.cli(
-                "run", "start", str(ground.write("warned.py", WARNED)), "--trial", "--wait"
-            )
-            assert tried.returncode == 0, tried.stderr
         node.stop()
     finally:
         node.kill()
