@@ -12,12 +12,12 @@ from grampus.domain.schedules.schedule import ticks_between
 from grampus.domain.workflow import Schedule, Shell, Task, Wait, Workflow
 from grampus.ledger.backfills.commands import StartBackfill, StartReverseBackfill
 from grampus.ledger.backfills.queries import running_backfills
-from grampus.ledger.links.leader_work import next_commands as link_commands
 from grampus.ledger.runs.commands import Refusal, RetryRun, SubmitRun
 from grampus.ledger.runs.flow_commands import DecideTasks, DecideWaits, Decision, NewRun
 from grampus.ledger.runs.queries.work.open_work import open_work, read_work
 from grampus.ledger.runs.queries.work.waits import waits_for_workflows
 from grampus.scheduler.starts.backfill_planner import BackfillPlanner
+from grampus.scheduler.starts.link_driver import next_commands as link_commands
 from grampus.scheduler.work.awaited_waits import look_at_workflows
 from grampus.scheduler.work.start_work import with_sub_run_windows
 from grampus.server.api_backend.explain import read_advice
@@ -56,7 +56,7 @@ class Waiting(Flows):
         for _ in range(100):
             super().work()
             commands = [*self._decisions(), *self._waits()]
-            commands += link_commands(self.queries(), self.now) or ()
+            commands += link_commands(self.queries(), self.now)
             for id in running_backfills(self.queries()):
                 planner = BackfillPlanner()
                 commands += planner.next_commands(self.queries(), self.now, self.epoch, id)

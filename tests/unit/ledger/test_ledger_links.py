@@ -20,11 +20,8 @@ from grampus.ledger.airflow.commands import DeclareEnding
 from grampus.ledger.backfills.commands import StartBackfill, SteerBackfill
 from grampus.ledger.backfills.queries import list_backfills
 from grampus.ledger.cache.queries import why_fresh
-from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.links import leader_work
 from grampus.ledger.links.queries import (
     count_outdated_by,
-    is_filled,
     read_causes,
     read_outdated,
     read_users,
@@ -545,27 +542,6 @@ def test_a_backfill_of_a_follower_runs_the_dates_that_its_upstream_has(world):
     assert (view.state, view.succeeded, view.passed) == ("SUCCEEDED", 3, 2)
 
 
-def test_retained_runs_get_their_links_after_the_upgrade(monkeypatch):
-    monkeypatch.setattr(deadline_world, "newest", lambda: 10)
-    monkeypatch.setattr(leader_work, "MAX_RUNS", 2)
-    world = Dates(monkeypatch)
-    world.add("balance", at(2), *waiting("balance", "previous"))
-    world.add("mail", following("balance", per="day"))
-    world.run("balance", *DAYS)
-    assert world.outdated() == set()
-    world.do(DeleteRun(world.now, world.of("balance")[0].id))
-    world.propose(RaiseVersion(world.now, 11))
-    assert not is_filled(world.queries())
-    (repeated,) = leader_work.next_commands(world.queries(), world.now)
-    world.work()
-    assert (is_filled(world.queries()), world.outdated()) == (True, set())
-    assert world.propose(repeated)[0].code == "conflict"
-    world.run("balance", DAYS[3])
-    mails = {("mail", tick(f"11-0{day} 00:00")) for day in (4, 5)}
-    assert world.outdated() == dates("balance", 5) | mails
-    assert world.plan("balance")[0].unknown == {"balance": 2}
-
-
 def test_the_search_follows_ranges_in_any_order_and_ends_in_a_circle():
     def link(name, tick, used, first, last):
         return Link(name, tick, name, "", used, first, last)
@@ -769,23 +745,6 @@ def test_a_wait_for_all_ticks_needs_those_that_were_planned_at_the_time(world, c
     # A backfilled day counts too, unless it has only some of today's ticks.
     state, _ = world.ready(world.run_for("daily", DAYS[1]))
     assert state == ("WAITING" if "*/4" in cron else "SUCCEEDED")
-
-
-def test_a_repair_right_after_the_upgrade_gets_the_links_of_its_source(monkeypatch):
-    monkeypatch.setattr(deadline_world, "newest", lambda: 10)
-    world = Dates(monkeypatch)
-    world.add("balance", at(2), *waiting("balance", "previous"))
-    world.run("balance", *DAYS[:2])
-    world.propose(RaiseVersion(world.now, 11))
-    with monkeypatch.context() as patch:
-        patch.setattr(leader_work, "_fill", lambda *_: ())
-        for _ in range(2):
-            world.repair("balance", DAYS[1])
-            world.finish()
-    world.work()
-    assert world.outdated() == set()
-    world.run("balance", DAYS[0])
-    assert world.outdated() == dates("balance", 2)
 
 
 def test_a_range_limits_the_dates_but_not_their_inputs_and_dependents(balance):

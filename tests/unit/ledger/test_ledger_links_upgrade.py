@@ -1,14 +1,17 @@
-"""What the runs from before apply version 11 have used, during the upgrade and after it."""
+"""After a migration, the leader works out what the runs from before version 11 have used."""
 
 from __future__ import annotations
 
 import pytest
 
+from grampus.api.reruns.dependents import dependents_of_run
+from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.workflow import Shell, StartWorkflow, Task
-from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.links import leader_work
+from grampus.errors import Refused
+from grampus.ledger.links.queries import require_links
+from grampus.ledger.migrations import earlier_links
 from grampus.ledger.runs.commands import DeleteRun, RetryRun
-from tests.support.worlds import deadline_world
+from grampus.scheduler.starts import link_driver
 from tests.support.worlds.dates_world import Dates, tick
 from tests.support.worlds.waiting_world import LOAD, at, waiting
 from tests.unit.ledger.test_ledger_airflow import task as operator
@@ -18,7 +21,6 @@ from tests.unit.ledger.test_ledger_links import (
     HOURS,
     dates,
     following,
-    ran,
     read_in_airflow,
 )
 
@@ -27,7 +29,6 @@ USERS = ("dag", "mail", "of_run", "of_task", "outer")
 
 @pytest.fixture
 def world(monkeypatch):
-    monkeypatch.setattr(deadline_world, "newest", lambda: 10)
     return Dates(monkeypatch)
 
 
@@ -51,8 +52,17 @@ def used(world):
     return world
 
 
+def forget_links(world):
+    """Leaves what the script of version 11 makes of runs that have recorded no links."""
+    world.ledger.database.script(
+        "DELETE FROM run_link; DELETE FROM tick_link; UPDATE data SET stamp = 0;"
+        " INSERT INTO unlinked SELECT max(seq) + 1 FROM run"
+    )
+
+
 def upgrade(world):
-    world.do(RaiseVersion(world.now, 11))
+    forget_links(world)
+    world.work()
     return {name for name, _ in world.outdated()}
 
 
@@ -134,29 +144,40 @@ def test_an_input_that_ran_again_while_an_earlier_operator_worked(world, kind, u
     assert world.plan("dag")[0].unknown == unknown
 
 
-@pytest.mark.parametrize("version", [10, 11])
-def test_dependents_are_rerun_before_the_runs_have_links(used, monkeypatch, version):
-    monkeypatch.setattr(leader_work, "_fill", lambda *_: ())
-    if version == 11:
-        upgrade(used)
-    used.repair("load", DAYS[0], dependents=True)
-    used.finish()
-    assert {name for name, _ in ran(used)} == {"load", "inner", *USERS} - {"outer"}
-
-
-def test_version_10_gets_no_dependents_that_it_cannot_run(world):
+@pytest.fixture
+def balance(world):
     world.add("balance", at(2), *waiting("balance", "previous"))
-    world.run("balance", *DAYS[:2])
-    world.add("mail", following("balance"))
-    world.repair("balance", DAYS[0], dependents=True, without_run="run")
-    world.finish()
-    assert world.backfill_states() == {"balance": "SUCCEEDED"}
-    assert upgrade(world) == {"balance"}
+    return world
 
 
-def test_a_wait_may_get_a_whole_window_before_the_runs_have_links(used, monkeypatch):
-    monkeypatch.setattr(leader_work, "_fill", lambda *_: ())
-    upgrade(used)
-    used.add("of_run", at(2), *waiting("load", "all"))
-    used.repair("load", DAYS[0], dependents=True)
-    assert "of_run" in used.backfill_states()
+def test_retained_runs_get_their_links_in_several_commands(balance, monkeypatch):
+    monkeypatch.setattr(earlier_links, "MAX_RUNS", 2)
+    balance.add("mail", following("balance", per="day"))
+    balance.run("balance", *DAYS)
+    balance.do(DeleteRun(balance.now, balance.of("balance")[0].id))
+    forget_links(balance)
+    with pytest.raises(Refused, match="Try again in a minute"):
+        dependents_of_run(balance.queries(), balance.of("balance")[0].id, None, ALL_NAMES)
+    (repeated,) = link_driver.next_commands(balance.queries(), balance.now)
+    balance.work()
+    require_links(balance.queries())
+    assert balance.outdated() == set()
+    assert balance.propose(repeated)[0].code == "conflict"
+    balance.run("balance", DAYS[3])
+    mails = {("mail", tick(f"11-0{day} 00:00")) for day in (4, 5)}
+    assert balance.outdated() == dates("balance", 5) | mails
+    assert balance.plan("balance")[0].unknown == {"balance": 2}
+
+
+def test_a_repair_right_after_the_upgrade_gets_the_links_of_its_source(balance, monkeypatch):
+    balance.run("balance", *DAYS[:2])
+    forget_links(balance)
+    with monkeypatch.context() as patch:
+        patch.setattr(link_driver, "fill_links", lambda *_: ())
+        for _ in range(2):
+            balance.repair("balance", DAYS[1])
+            balance.finish()
+    balance.work()
+    assert balance.outdated() == set()
+    balance.run("balance", DAYS[0])
+    assert balance.outdated() == dates("balance", 2)

@@ -15,7 +15,7 @@ from grampus.domain.flow.calls import DRIVER
 from grampus.domain.flow.rules import FlowRules
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.schedules.needs import find_dependencies, follower_tick
-from grampus.domain.schedules.outdated import Date, Success
+from grampus.domain.schedules.outdated import Date
 from grampus.domain.schedules.schedule_names import (
     find_schedule,
     name_range,
@@ -25,8 +25,7 @@ from grampus.domain.workflow import StartWorkflow, Wait, Workflow
 from grampus.ledger.backfills.follower_inputs import read_inputs
 from grampus.ledger.backfills.repairs import find_source
 from grampus.ledger.backfills.ticks import tick_results
-from grampus.ledger.links.earlier_links import find_users
-from grampus.ledger.links.queries import is_filled, read_partition_users, read_users
+from grampus.ledger.links.queries import read_partition_users, read_users, require_links
 from grampus.ledger.runs.apply.rows.started_rows import read_started
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
@@ -243,25 +242,15 @@ class _Search:
         self._order_only = cache(self._read_order_only)
         sql = "SELECT name FROM data_name WHERE name > ?2 AND name < ?3 UNION ALL SELECT ?1"
         self._names: list[str] = [name for (name,) in self._db.query(sql, name_range(upstream))]
-        #: Until all runs have links: the runs that have used a success, and the tasks that waited.
-        self._earlier = defaultdict[Success, list[tuple[str, str]]](list)
 
     def uses_of(self, changes: Sequence[Repaired]) -> Iterator[_Use]:
-        if not is_filled(self._queries):
-            self._find_earlier({change.tick for change in changes})
+        require_links(self._queries)
         for change in changes:
             yield from self._started(change)
             yield from self._linked(change)
             if change.is_planned:
                 yield from self._new_followers(change)
                 yield from self._partition_readers(change)
-
-    def _find_earlier(self, ticks: set[int]) -> None:
-        for link, user in find_users(self._queries, self._upstream, min(ticks), max(ticks)):
-            for tick in ticks:
-                if link.first <= tick <= link.last:
-                    self._earlier[link.used, tick].append(user)
-        self._names = sorted({name for name, _ in self._earlier}.union(self._names))
 
     def _uses_any_run(self, name: str, used: str) -> bool:
         """Only Airflow's tasks and waits with a `period` use a run without a planned tick."""
@@ -297,7 +286,6 @@ class _Search:
             if task and change.tasks is not None and task not in change.tasks:
                 continue
             runs, links = read_users(self._db, name, change.tick)
-            runs += self._earlier.get((name, change.tick), ())
             users = [(date, run, via) for run, via in runs if (date := self._date_of(run))]
             users += [((link.schedule, link.tick), "", link.via) for link in links]
             for (schedule, tick), run, via in sorted(users):

@@ -21,6 +21,7 @@ from grampus.domain.schedules.outdated import (
     find_outdated,
 )
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
+from grampus.errors import Refused
 from grampus.ledger.runs.apply.datasets.partition_links import find_links
 from grampus.ledger.runs.partition_rows import as_json
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -260,6 +261,10 @@ def count_outdated_by(queries: RunQueries, backfill: str, visible: Visible) -> i
     return sum(visible.has(workflow_of(schedule)) for schedule, _ in dates)
 
 
-def is_filled(queries: RunQueries) -> bool:
-    """Returns True once the runs from before apply version 11 have their links."""
-    return queries.database.one("SELECT 1 FROM unlinked") is None
+def require_links(queries: RunQueries) -> None:
+    """Raises Refused while the runs of a migrated ledger lack their links."""
+    if queries.database.one("SELECT 1 FROM unlinked"):
+        raise Refused(
+            "the cluster was just upgraded, and is still working out which runs depend on each"
+            " other. Try again in a minute"
+        )

@@ -6,18 +6,26 @@ import asyncio
 from collections.abc import Sequence
 
 from grampus.clock import Clock
-from grampus.ledger.links.leader_work import next_commands
+from grampus.ledger.links.commands import CloseLink, FillLinks
+from grampus.ledger.links.leader_work import close_periods
+from grampus.ledger.migrations.earlier_links import fill_links
 from grampus.ledger.proposer import Proposer
+from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.succeeded_ticks.run_links import LinkOpened
 from grampus.scheduler.proposing import propose_as_leader
 from grampus.scheduler.wake_signal import WakeSignal
 
-#: Time between two checks in seconds: while the cluster waits for its upgrade, and afterward.
-UPGRADE_S, IDLE_S = 2.0, 60.0
+#: Time between two checks in seconds.
+IDLE_S = 60.0
 #: Pause between two proposals in seconds, which leaves most of the log's time to other work.
 PAUSE_S = 0.05
 BUSY_RETRY_S = 1.0
+
+
+def next_commands(queries: RunQueries, now: int) -> list[CloseLink | FillLinks]:
+    with queries.database.transaction():
+        return [*close_periods(queries, now), *fill_links(queries, now)]
 
 
 class LinkDriver:
@@ -45,4 +53,4 @@ class LinkDriver:
                 await propose_as_leader(self._proposer, commands, BUSY_RETRY_S)
                 await asyncio.sleep(PAUSE_S)
             else:
-                await self._wake.wait_at_most(UPGRADE_S if commands is None else IDLE_S)
+                await self._wake.wait_at_most(IDLE_S)

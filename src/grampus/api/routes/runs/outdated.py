@@ -29,7 +29,7 @@ from grampus.domain.schedules.tick_range import read_range
 from grampus.domain.workflow import Task
 from grampus.errors import InvalidInput, Problem, Refused
 from grampus.ledger.dependents.commands import RepairOutdated
-from grampus.ledger.links.queries import is_filled
+from grampus.ledger.links.queries import require_links
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.views import WorkflowView
@@ -45,11 +45,7 @@ async def _read_wanted(
 ) -> tuple[WorkflowView, Wanted]:
     name = workflow_of(body.workflow)
     rights.require_visible("workflow", name)
-    if not await backend.reads.query(is_filled):
-        raise Refused(
-            "the cluster was just upgraded, and is still working out which runs depend on each"
-            " other. Try again in a minute"
-        )
+    await backend.reads.query(require_links)
     view = await backend.reads.query(RunQueries.workflow, name, None)
     if view is None:
         raise no_workflow(name, None)
