@@ -9,7 +9,6 @@ import pytest
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.cluster.member import Member
 from grampus.domain.workflow import Shell, Task, Workflow
-from grampus.ledger.apply_versions import ELASTIC_VERSION
 from grampus.ledger.bucket.commands import SetBucket
 from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.ledger.keys.join_token_commands import CreateReusableToken, CreateToken
@@ -66,7 +65,7 @@ def test_join_tokens_for_the_old_authority_are_revoked(
 ) -> None:
     ledger = Ledger(tmp_path / "ledger.db")
     single, pool = (CreateToken(0, id, "hash", "worker", "", 2**50) for id in ("single", "pool"))
-    for command in (RaiseVersion(0, ELASTIC_VERSION), single, CreateReusableToken(0, pool, "")):
+    for command in (single, CreateReusableToken(0, pool, "")):
         ledger.apply(ledger.applied_index + 1, 1, [encode_command(command)])
     ledger.close()
     me = Member(1, "r", host, 80, 81)

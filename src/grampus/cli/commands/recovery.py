@@ -251,7 +251,7 @@ def restore_folder(
 
 
 def _install(
-    folder: DataFolder, ledger: Path, me: Member | None, peers: tuple[str, ...] | None, now: int
+    folder: DataFolder, ledger: Path, me: Member | None, peers: tuple[str, ...], now: int
 ) -> list[str]:
     """Makes `ledger` that of the folder. Returns the command that starts it, followed by the lines
     that describe the other steps."""
@@ -259,7 +259,7 @@ def _install(
     if me is not None:
         options += f" --name {me.name} --listen {me.address}"
         # At another address, the old command doesn't fit.
-        peers = peers if peers is None or me.address in peers else ()
+        peers = peers if me.address in peers else ()
         create_credentials(folder, me, now, always_tls=bool(peers))
         me = with_public_key(folder.path, me)
     server = f"grampus server start {options}"

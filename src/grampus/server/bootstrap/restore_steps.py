@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
 
 import msgspec
 
 from grampus.config import BUCKET_FILE
-from grampus.consensus.members import Members
 from grampus.domain.cluster.member import Member
 from grampus.domain.scalars.loopback import is_local_host
-from grampus.ledger.apply_versions import ELASTIC_VERSION, RESTORE_VERSION
 from grampus.ledger.bucket.queries import read_setting
 from grampus.ledger.keys.join_token_commands import RevokeToken
 from grampus.ledger.keys.join_tokens import list_tokens
@@ -21,25 +20,13 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.workers.kept_attempts import commands_for_kept
 
 
-def original_peers(ledger_file: Path) -> tuple[str, ...] | None:
-    """Returns the `--peers` of the snapshot's cluster, or () if it had none. Returns None if the
-    snapshot is too old to tell."""
-    ledger = Ledger(ledger_file)
-    try:
-        if ledger.apply_version >= RESTORE_VERSION:
-            return read_peers(ledger.database)
-        servers = Members.decode(ledger.members).servers
-        if any(each.key and is_local_host(each.host) for each in servers):
-            # Only `--peers` turns on TLS on loopback.
-            return tuple(sorted({each.address for each in servers}))
-        return None if any(each.key for each in servers) else ()
-    finally:
-        ledger.close()
+def original_peers(ledger_file: Path) -> tuple[str, ...]:
+    """Returns the `--peers` of the snapshot's cluster, or () if it has recorded none."""
+    with closing(Ledger(ledger_file)) as ledger:
+        return read_peers(ledger.database)
 
 
-def revoke_join_tokens(
-    ledger_file: Path, me: Member, peers: tuple[str, ...] | None, now: int
-) -> None:
+def revoke_join_tokens(ledger_file: Path, me: Member, peers: tuple[str, ...], now: int) -> None:
     """A join token names its certificate authority, so none works with a new one. Left in the
     ledger, it would be listed as valid and raise an alert before it expires."""
     if not _has_authority(me, peers):
@@ -53,21 +40,20 @@ def revoke_join_tokens(
         ledger.close()
 
 
-def _has_authority(me: Member, peers: tuple[str, ...] | None) -> bool:
+def _has_authority(me: Member, peers: tuple[str, ...]) -> bool:
     return bool(peers) or not is_local_host(me.host)
 
 
 def steps_after_restore(
-    ledger_file: Path, folder: Path, me: Member, peers: tuple[str, ...] | None = ()
+    ledger_file: Path, folder: Path, me: Member, peers: tuple[str, ...] = ()
 ) -> list[str]:
     """Returns the steps that follow the start of the server, as lines of text. `peers` is the
     result of `original_peers`."""
     ledger = Ledger(ledger_file)
     try:
-        db, ephemeral, has_reusable_token = ledger.database, set[str](), False
-        if ledger.apply_version >= ELASTIC_VERSION:
-            ephemeral = {name for (name,) in db.query("SELECT name FROM ephemeral_worker")}
-            has_reusable_token = bool(db.one("SELECT 1 FROM join_token WHERE reusable"))
+        db = ledger.database
+        ephemeral = {name for (name,) in db.query("SELECT name FROM ephemeral_worker")}
+        has_reusable_token = bool(db.one("SELECT 1 FROM join_token WHERE reusable"))
         names = [name for (name,) in db.query("SELECT name FROM worker_key ORDER BY name")]
         kept = commands_for_kept(db, GraphCache(), only_unreachable=False)
         bucket = read_setting(RunQueries(db, GraphCache()))
@@ -96,11 +82,6 @@ def steps_after_restore(
         steps.append([
             "Give ephemeral workers a new token, unless they join with a secret:",
             "grampus cluster token --role worker --reusable",
-        ])  # fmt: skip
-    if peers is None:
-        steps.append([
-            "If the servers ran with --peers, start them all with their usual commands instead, the"
-            " others with new folders. They need no tokens."
         ])  # fmt: skip
     if kept:
         steps.append([

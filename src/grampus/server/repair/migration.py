@@ -132,6 +132,8 @@ def keep_before_upgrade(generation: Generation, disk: Disk) -> None:
 
 
 def _has_old_log(generation: Generation) -> bool:
+    if not generation.has_log:
+        return False
     with closing(DurableLog.open(generation.log)) as durable_log:
         if durable_log.first_index != 1 or not durable_log.last_index:
             return False
