@@ -16,7 +16,6 @@ from grampus.domain.training.engines import jars_env
 from grampus.domain.validation.workflow import check_workflow
 from grampus.domain.workflow import (
     DEFAULT_GROUP,
-    FolderAccess,
     Notebook,
     Param,
     Schedule,
@@ -38,7 +37,6 @@ def note_workflow(
     version: int | None,
     group: str | None,
     content: bytes = b"",
-    folder: FolderAccess | None = "write",
     name: str | None = None,
 ) -> Loaded:
     """Returns a workflow with one task, which executes the note. `content` is the notebook.
@@ -48,7 +46,7 @@ def note_workflow(
     them."""
     workflow = Workflow(
         workflow_name(path) if name is None else name,
-        (_task(path, content, params, version, group, folder),),
+        (_task(path, content, params, version, group),),
         params=tuple(Param(key, "json", required=True) for key in params),
         description=f"Runs the note {path}",
         is_job=True,
@@ -64,13 +62,12 @@ def scheduled_note_workflow(
     name: str | None = None,
     tz: str | None = None,
     group: str | None = None,
-    folder: FolderAccess | None = "write",
 ) -> Loaded:
     """Returns a workflow that executes the newest version of the note on a schedule. `params`
     become its defaults, so they may be templates of the tick. Raises InvalidInput."""
     workflow = Workflow(
         workflow_name(path) if name is None else name,
-        (_task(path, content, params, None, group, folder, report=folder is not None),),
+        (_task(path, content, params, None, group, report=True),),
         params=tuple(_param(key, value) for key, value in params.items()),
         schedule=Schedule(cron, tz=tz or Schedule().tz),
         description=f"Runs the note {path}",
@@ -123,11 +120,10 @@ def _task(
     params: Collection[str],
     version: int | None,
     group: str | None,
-    folder: FolderAccess | None,
     report: bool = False,
 ) -> Task:
     references = {key: _reference(key) for key in params}
-    action = Notebook(path, version=version, params=references, folder=folder, report=report)
+    action = Notebook(path, version=version, params=references, folder="write", report=report)
     needs = read_needs(path, content)
     group = group or needs.group or DEFAULT_GROUP
     return Task(
