@@ -152,13 +152,12 @@ async def test_links_and_cookies_expire() -> None:
 
 
 @looped
-async def test_links_of_an_earlier_release_open_one_service_and_its_cookies_none() -> None:
+async def test_codes_of_the_console_and_cookies_for_all_services_open_none() -> None:
     async with gateway() as ground:
         await add_all(ground)
         now = SystemClock().now()
         code = make_code(TOKEN, now, os.urandom(12))
-        cookie = await log_in(ground, f"/login?code={code}&next=/services/shop/")
-        assert await opened_by(ground, cookie) == {"/services/shop/"}
+        assert (await ground.ask(f"GET /login?code={code}&next=/services/shop/")).status == 401
         content = f"abcdefgh.{now + LOGIN_LIFE_MS}"
         mac = base64.urlsafe_b64encode(hmac.digest(KEYS.gateway, content.encode(), "sha256"))
         for name in ("grampus-gateway-abc", "grampus-abc-shop", "grampus-abc-"):

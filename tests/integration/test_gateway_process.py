@@ -17,7 +17,7 @@ from unittest.mock import AsyncMock
 import msgspec
 import pytest
 
-from grampus.auth.login import LoginChecker, make_code
+from grampus.auth.login import LoginChecker, make_service_code
 from grampus.clock import SystemClock
 from grampus.config import load_config
 from grampus.domain.service import WORKBENCH
@@ -163,7 +163,7 @@ async def test_it_starts_with_the_first_endpoint_and_ends_with_its_server(tmp_pa
         assert node.gateway.status().port == node.port
         node.set(service.view())
         assert (await node.ask(f"GET /services/one/\n{bearer('one')}")).status == 200
-        code = make_code(TOKEN, SystemClock().now(), os.urandom(12))
+        code = make_service_code(TOKEN, "one", SystemClock().now(), os.urandom(12), 60_000)
         login = await node.ask(f"GET /login?code={code}&next=/services/one/")
         assert login.status == 303
         assert (await node.ask(f"GET /login?code={code}&next=/services/one/")).status == 401
@@ -254,7 +254,7 @@ async def test_with_tls_it_has_a_certificate_that_is_no_nodes(tmp_path: Path) ->
         got = await node.ask(f"GET /services/one/\n{bearer('one')}", client)
         assert got.status == 200
         assert service.requests[0].headers["x-forwarded-proto"] == "https"
-        code = make_code(TOKEN, SystemClock().now(), os.urandom(12))
+        code = make_service_code(TOKEN, "one", SystemClock().now(), os.urandom(12), 60_000)
         got = await node.ask(f"GET /login?code={code}&next=/services/one/", client)
         assert got.headers["set-cookie"].endswith("; Secure")
         _, writer = await asyncio.open_connection("127.0.0.1", node.port, ssl=client)

@@ -7,7 +7,7 @@ import os
 
 import pytest
 
-from grampus.auth.login import make_code
+from grampus.auth.login import make_service_code
 from grampus.clock import SystemClock
 from tests.support.looped import gateway_looped as looped
 from tests.support.processes.gateway_ground import (
@@ -113,7 +113,7 @@ async def test_with_a_cookie_writes_and_websockets_need_the_origin_of_the_gatewa
 async def test_a_code_becomes_a_cookie_once() -> None:
     async with gateway() as ground:
         await ground.add(Service("one"))
-        code = make_code(TOKEN, SystemClock().now(), os.urandom(12))
+        code = make_service_code(TOKEN, "one", SystemClock().now(), os.urandom(12), 60_000)
         path = f"GET /login?code={code}&next=/services/one/%3Fa=b"
         got = await ground.ask(path)
         assert (got.status, got.headers["location"]) == (303, "/services/one/?a=b")
@@ -127,9 +127,9 @@ async def test_a_code_becomes_a_cookie_once() -> None:
         assert "set-cookie" not in again.headers
         # The page was only loaded again.
         assert (await ground.ask(f"{path}\nCookie: {cookie}")).status == 303
-        code = make_code(TOKEN, SystemClock().now(), os.urandom(12))
+        code = make_service_code(TOKEN, "one", SystemClock().now(), os.urandom(12), 60_000)
         away = await ground.ask(f"GET /login?code={code}&next=//evil.example/")
-        assert (away.status, "location" in away.headers) == (401, False)
+        assert (away.status, away.headers["location"]) == (303, "/services/one/")
 
 
 @pytest.mark.parametrize(

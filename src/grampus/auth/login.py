@@ -138,11 +138,8 @@ class LoginChecker:
 
     def use_gateway_code(self, code: str, now: int) -> str:
         """Marks a code that a gateway has received as used. Returns "", or why the code gives no
-        login. If it names a service, it is valid for that one.
-
-        Codes of the console are valid too: commands of earlier releases put them into links to
-        services, and a login to the console opens every service anyway."""
-        return self._use(self._verify_service_code(code) or _verify(self._code_key, code), now)
+        login. It is only valid for the service that it names."""
+        return self._use(self._verify_service_code(code), now)
 
     def _verify_service_code(self, code: str) -> str | None:
         service, _, signed = code.rpartition("~")

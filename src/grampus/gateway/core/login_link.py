@@ -22,7 +22,7 @@ class Link(NamedTuple):
 
 def read_link(target: bytes) -> Link:
     """Returns the link in the target of a request. Anybody can change `next`, so the code decides
-    which service it is for. Only for a code of the console, which is valid for all, `next` does."""
+    which service it is for. A code that names none is invalid, and `next` then serves the error."""
     query = parse_qs(target.partition(b"?")[2].decode("latin-1"))
     code, page = query.get("code", [""])[0], query.get("next", [""])[0]
     named, _, source = service_of_code(code).partition(":")
