@@ -76,7 +76,7 @@ class User:
         self.ground, self.client, self.node = ground, client, node
         self._numbers = itertools.count()
 
-    def start(self, *steps, top="", reuse="run", files=None, format=2, preload=""):
+    def start(self, *steps, top="", reuse="run", files=None, preload=""):
         """A step is the body of a function of the previous result `x`, or that with options. The
         dataset `DATA` is a new one in each chain. With `preload`, the module begins with the import
         of that library, and all such chains can share a fork server."""
@@ -99,8 +99,7 @@ class User:
         files = {"flow.py": source, "given.txt": "given", **(files or {})}
         for file, text in files.items():
             (folder / file).write_text(text)
-        rules = {"data_rules": 3} if format == 3 else {}
-        workflow = json.dumps({"workflow": name, "include": list(files), "tasks": tasks, **rules})
+        workflow = json.dumps({"workflow": name, "include": list(files), "tasks": tasks})
         (folder / "flow.yaml").write_text(workflow.replace("DATA", name))
         self.client.apply(folder / "flow.yaml")
         return Chain(self.client, self.client.start(name), len(steps), outside)

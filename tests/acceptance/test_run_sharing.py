@@ -12,6 +12,7 @@ import pytest
 
 from tests.acceptance.sharing import EMPTY, SAVER, open_user
 from tests.support.processes.warden_ground import is_alive
+from tests.support.samples.checkouts import write_files
 from tests.support.waiting import PATIENCE, until
 
 WRITES = {"writes": {"DATA": "data"}}
@@ -81,7 +82,6 @@ UNSAVED = {
     "file": ("", "sys.file = open('data/a', 'w'); sys.file.write('saved')", "data/a open"),
     "handler": ("", "atexit.register(save)", "flow.save"),
     "handler of the project": ("atexit.register(save)", "pass", "flow.save"),
-    "lazy import": ("", "import saver; saver._later.append(save)", "saver.flush"),
     "finalizer": ("", "weakref.finalize(sys, save)", "flow.save"),
     "destructor": (
         "class Buffer:\n def __del__(self, os=os):\n"
@@ -100,11 +100,11 @@ def test_unsaved_work_is_saved_before_the_commit(user, kind):
     assert reason in chain.process("s0").why_ended
 
 
-def test_in_format_3_the_handler_of_a_library_that_a_step_imports_waits(user):
+def test_the_handler_of_a_library_that_a_step_imports_waits(user):
     late = "import saver; saver._later.append(functools.partial(print, 'bye'))"
-    chain = user.run(late, "pass", "atexit.register(int)", format=3)
+    chain = user.run(late, "pass", "atexit.register(int)")
     assert (chain.counts(), chain.log("s0"), chain.log("s2")) == ([0, 1, 2], "", "bye\n")
-    chain = user.run("import saver; atexit.register(float)", "pass", format=3)
+    chain = user.run("import saver; atexit.register(float)", "pass")
     assert chain.process("s0").why_ended.endswith("builtins.float had to run before its commit")
 
 
@@ -139,13 +139,13 @@ _kept = in_a_cycle(None)
 def check_buffer(user, kind, preload=""):
     user.ground.write("library/uploads.py", UPLOADS + LATER)
     top, body = BUFFERS[kind]
-    chain = user.run("pass", body, top=f"import uploads\n{top}", format=3, preload=preload)
+    chain = user.run("pass", body, top=f"import uploads\n{top}", preload=preload)
     assert (chain.outside / "a").read_text() == "saved"
     assert chain.counts() == [0, int(kind != "local file")]
 
 
 @pytest.mark.parametrize("kind", BUFFERS)
-def test_the_exit_in_format_3_saves_a_buffer_in_a_global(user, kind):
+def test_the_exit_saves_a_buffer_in_a_global(user, kind):
     check_buffer(user, kind)
 
 
@@ -155,15 +155,13 @@ def skips_the_search_for_garbage(user, **options):
     return user.run("pass", show, top=top, **options).log("s1") == "True\n"
 
 
-def test_only_the_exit_in_format_3_skips_the_search_for_garbage(user):
-    assert skips_the_search_for_garbage(user, format=3)
-    assert not skips_the_search_for_garbage(user, format=2)
+def test_the_exit_skips_the_search_for_garbage(user):
+    assert skips_the_search_for_garbage(user)
 
 
-@pytest.mark.parametrize("format", [2, 3])
-def test_the_exit_closes_a_file_in_a_cycle_while_its_library_works(user, format):
+def test_the_exit_closes_a_file_in_a_cycle_while_its_library_works(user):
     top = "import gzip\nFILES = [gzip.open(OUTSIDE / 'a', 'at')]\nFILES.append(FILES)"
-    chain = user.run("FILES[0].write('a')", "FILES[0].write('b')", top=top, format=format)
+    chain = user.run("FILES[0].write('a')", "FILES[0].write('b')", top=top)
     assert gzip.decompress((chain.outside / "a").read_bytes()) == b"ab"
 
 
@@ -504,31 +502,25 @@ def test_steps_get_the_threshold_of_the_collector_that_a_script_has(user, own):
     assert user.run("return gc.get_threshold()[0]", top=top).results() == [expected]
 
 
-def test_the_advice_about_a_library_that_is_imported_late_works(user, tmp_path):
-    (tmp_path / "lazy.py").write_text("import atexit; atexit.register(int)")
-    top = f"sys.path.append({str(tmp_path)!r})"
-    chain = user.run("import lazy", "pass", top=top)
-    assert chain.counts() == [0, 0]
-    assert "put `import lazy` at the top" in chain.process("s0").why_ended
-    assert user.run("import lazy", "pass", top=f"{top}; import lazy").counts() == [0, 1]
-    chain = user.run("import lazy, atexit; atexit.register(float)", "pass", top=top)
-    assert chain.process("s0").why_ended.endswith("builtins.float had to run before its commit")
+LATE_IMPORT = """
+import os, sys
+from grampus.tasks.reuse.run.exit_handlers import ExitHandlers
+handlers = ExitHandlers(os.path.dirname(__file__))
+handlers.is_in_function, handlers.allows_late_imports = True, sys.argv[1] == "True"
+import lazy
+print(handlers.describe_urgent())
+"""
 
 
-def test_the_line_to_copy_is_whole_and_names_what_the_project_imports(user, tmp_path):
-    names = [f"library_with_a_long_name_{number}" for number in range(7)]
-    for name in names:
-        (tmp_path / f"{name}.py").write_text(f"import {name}_core")
-        (tmp_path / f"{name}_core.py").write_text("import atexit; atexit.register(int)")
-    top, step, advised = f"sys.path.append({str(tmp_path)!r})", f"import {', '.join(names)}", []
-    for _ in range(2):
-        reason = user.run(step, "pass", top=top).process("s0").why_ended
-        _, line, rest = reason.split("`")
-        assert rest == " at the top of your module"
-        advised += line.removeprefix("import ").split(", ")
-        top += f"; {line}"
-    assert advised == names
-    assert user.run(step, "pass", top=top).counts() == [0, 1]
+@pytest.mark.parametrize("has_data_rules", [False, True])
+def test_a_late_import_still_saves_before_the_commit_of_a_stored_workflow(tmp_path, has_data_rules):
+    write_files(
+        tmp_path, {"lazy.py": "import atexit; atexit.register(int)", "project/a.py": LATE_IMPORT}
+    )
+    command = [sys.executable, "project/a.py", str(has_data_rules)]
+    env = os.environ | {"PYTHONPATH": str(tmp_path)}
+    reason = subprocess.check_output(command, cwd=tmp_path, env=env, text=True, timeout=60)
+    assert ("had to run before its commit" in reason) != has_data_rules
 
 
 def test_a_step_and_its_children_see_nothing_of_the_sharing(user):
@@ -606,7 +598,7 @@ def test_a_fork_saves_a_buffer_in_a_global(forks, kind):
 
 
 def test_a_fork_exits_cheaply_too(forks):
-    assert skips_the_search_for_garbage(forks, format=3, preload=EMPTY)
+    assert skips_the_search_for_garbage(forks, preload=EMPTY)
 
 
 def test_a_fork_has_the_seeds_of_a_fresh_process(forks):

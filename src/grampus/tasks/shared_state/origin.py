@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import sys
 from _thread import get_native_id
-from collections.abc import Iterator
 from types import FrameType
 
 #: These list a folder only to find modules, or to observe an import or a cached function.
@@ -51,22 +50,13 @@ def importing_library(project: str) -> str:
 def importing_module(project: str) -> str:
     """Returns the module whose import has led to this call. Returns "" if there is none, or if
     code in the folder `project` is closer to the call."""
-    return next(_running_imports(project), "")
-
-
-def imported_by(project: str) -> str:
-    """Returns the module that the project has asked for, whose import has led to this call."""
-    return ["", *_running_imports(project)][-1]
-
-
-def _running_imports(project: str) -> Iterator[str]:
-    """Yields the modules whose imports lie between this call and the project, the nearest first."""
     frame: FrameType | None = sys._getframe(1)
     while frame is not None and not frame.f_code.co_filename.startswith(f"{project}/"):
         if frame.f_code.co_filename == "<frozen importlib._bootstrap>":
             if (spec := frame.f_locals.get("spec")) is not None:
-                yield str(spec.name)
+                return str(spec.name)
         frame = frame.f_back
+    return ""
 
 
 def is_called_by(project: str) -> bool:

@@ -1,8 +1,8 @@
 """Keeps track of exit handlers, and reports those that fail or come too late.
 
 Only a handler that a library has registered for itself may wait for the end of the process. Any
-other may hold the unsaved work of a step. Before `format: 3`, one from an import inside a step's
-function can't wait either.
+other may hold the unsaved work of a step. In a workflow that was published without the rules of
+data, one from an import inside a step's function can't wait either.
 """
 
 from __future__ import annotations
@@ -23,9 +23,7 @@ from grampus.tasks.failure import one_line
 from grampus.tasks.reuse.run.messages import HandlersRan, Problem, describe_late_write
 from grampus.tasks.secret_values import held
 from grampus.tasks.shared_state.origin import (
-    imported_by,
     importing_library,
-    importing_module,
     is_called_by,
     is_within,
 )
@@ -69,11 +67,6 @@ class ExitHandlers:
         self.is_in_function = False
         #: Whether a library's handler may wait even if a step's function has imported the library.
         self.allows_late_imports = False
-        #: The modules of libraries that a function has imported, and that have registered one.
-        #: Each has the module that the project asked for.
-        self._late_imports: dict[str, str] = {}
-        #: The handlers and finalizers of those imports, by identity.
-        self._late: set[int] = set()
         self._is_terminating = False
         os.register_at_fork(after_in_child=self._forget_signal)
         register: Callable[..., Any] = atexit.register
@@ -89,7 +82,6 @@ class ExitHandlers:
                 library = _library_of(function, sys._getframe(1), self.folder)
             handler = _Handler(self, function, library)
             self._handlers[id(handler)] = handler
-            self._note_if_late(handler)
             register(handler, *args, **kwargs)
             return function
 
@@ -98,7 +90,6 @@ class ExitHandlers:
             initialize(finalizer, *args, **kwargs)
             if library := self._find_library():
                 self._of_libraries[finalizer] = library
-            self._note_if_late(finalizer)
 
         atexit.register, _finalize.__init__ = register_handler, initialize_finalizer
 
@@ -113,12 +104,7 @@ class ExitHandlers:
             return library
         if self.allows_late_imports or not (self.is_in_function and is_called_by(self.folder)):
             return library
-        self._late_imports[importing_module(self.folder)] = imported_by(self.folder)
         return ""
-
-    def _note_if_late(self, handler: object) -> None:
-        if self._late_imports and importing_module(self.folder) in self._late_imports:
-            self._late.add(id(handler))
 
     def run_on_sigterm(self) -> None:
         """Lets libraries save the work of earlier steps if this one times out or is cancelled."""
@@ -143,18 +129,14 @@ class ExitHandlers:
 
     def describe_urgent(self) -> str:
         """Names a handler that has to run before the step's commit, or returns ""."""
-        urgent = {id(x): x.function for x in self._handlers.values() if not x.library}
+        urgent = [each.function for each in self._handlers.values() if not each.library]
         for finalizer, info in list(_finalize._registry.items()):
             if info.atexit and finalizer not in self._of_libraries:
-                urgent[id(finalizer)] = info.func
+                urgent.append(info.func)
         if not urgent:
             return ""
-        of_calls = [function for key, function in urgent.items() if key not in self._late]
-        name = _name(next(iter(of_calls or urgent.values())))
-        reason = f"the exit handler {shortened(name)[:_MAX_NAME]} had to run before its commit"
-        if of_calls:  # Moving an import wouldn't keep the process.
-            return reason
-        return _with_advice(reason, list(dict.fromkeys(self._late_imports.values())))
+        name = shortened(_name(urgent[0]))[:_MAX_NAME]
+        return f"the exit handler {name} had to run before its commit"
 
     def libraries(self) -> tuple[str, ...]:
         """Returns those whose handlers wait. Python's and ours have nothing to save by then."""
@@ -210,17 +192,6 @@ class ExitHandlers:
             return path
         is_own = is_within(os.path.abspath(path), self.folder)
         return os.path.relpath(path, self.folder) if is_own else ""
-
-
-def _with_advice(reason: str, modules: list[str]) -> str:
-    """Names as many of the modules as fit, so that the line to copy is never cut. The next run
-    names the others."""
-    for count in range(len(modules), 0, -1):
-        line = f"import {', '.join(modules[:count])}"
-        text = f"{reason}. If it saves nothing, put `{line}` at the top of your module"
-        if len(text) <= _MAX_TEXT:
-            return text
-    return reason
 
 
 def _library_of(function: object, caller: FrameType, project: str) -> str:
