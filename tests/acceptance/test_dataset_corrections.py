@@ -38,7 +38,7 @@ def files(client, name):
     return [each.path for each in client.datasets.files(name)]
 
 
-def test_a_report_reads_what_a_run_by_hand_has_corrected(ground, client):
+def test_a_report_reads_what_a_run_for_its_date_has_corrected(ground, client):
     source = ground.tmp / "stock"
     copy = {"shell": 'cp "$TMPDIR/stock" d/', "writes": {"stock": "d"}}
     deploy(ground, client, "load", {"copy": copy}, schedule="0 2 1 1 *", params={"shop": "eu"})
@@ -52,10 +52,9 @@ def test_a_report_reads_what_a_run_by_hand_has_corrected(ground, client):
         return printed(client, run.id, "send"), " ".join(warnings_of(client, run.id))
 
     assert report_after("bad", "--tick", "2021-01-01") == ("bad", "")
-    text, warning = report_after("other", "-p", "shop=us")
+    text, warning = report_after("other")
     assert (text, "doesn't see stock@2" in warning) == ("bad", True)
-    text, warning = report_after("good")
-    assert (text, "a later date was already due" in warning) == ("good", True)
+    assert report_after("good", "--tick", "2021-01-01") == ("good", "")
 
 
 def test_a_retry_keeps_the_files_that_its_first_try_took(ground, client, tmp_path):

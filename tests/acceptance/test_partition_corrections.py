@@ -34,7 +34,8 @@ def test_a_put_outdates_the_dates_that_read_it_and_a_backfill_repairs_them(tmp_p
     with ground.up("--slots", "2"), ground.client(120) as client:
         deploy_fill(ground, client, 50)
         succeed(client, "fill")
-        report = {"it": {"shell": LIST, "reads": {"sales/day={{ tick.day }}": "in"}}}
+        reads = {"sales/day={{ tick.day }}": {"folder": "in", "dated": True}}
+        report = {"it": {"shell": LIST, "reads": reads}}
         deploy(ground, client, "report", report, schedule={"cron": "0 0 * * *", "paused": True})
 
         def backfill(runs, **options):

@@ -99,3 +99,5 @@ class RollingWork:
         assert (replica.run, replica.attempt) == (self.replica, 1)
         assert httpx.get(service.url, headers=service.headers(), timeout=30).text == "hello\n"
         until(lambda: not named(client))
+        assert self.site.cli("workflow", "rollback", "all_days").returncode == 0
+        until(lambda: named(client) == {"all_days": "error"})

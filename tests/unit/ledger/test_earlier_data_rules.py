@@ -249,6 +249,7 @@ def test_conditions_name_the_affected_workflows_until_they_are_published_again(s
     assert list_earlier_users(site.queries()) is None
     upgrade(site)
     names = list_earlier_users(site.queries())
+    assert list_earlier_users(site.queries(), ["new", "report"]) == ["report"]
     found = {x: judge_earlier(site.queries(), x) for x in names}
     assert {
         name: x and (x.severity, x.cause.partition(", and ")[2]) for name, x in found.items()

@@ -26,7 +26,8 @@ WHERE NOT w.deleted AND CAST(v.content AS TEXT) ->> 'data_rules' IS NULL
 """
 _WITH_DATASETS = """
 SELECT w.name FROM workflow w CROSS JOIN workflow_version v USING (name, version)
-WHERE NOT w.deleted AND (instr(v.content, CAST('"reads":' AS BLOB))
+WHERE NOT w.deleted AND (?1 IS NULL OR w.name IN (SELECT value FROM json_each(?1)))
+AND (instr(v.content, CAST('"reads":' AS BLOB))
     OR instr(v.content, CAST('"writes":' AS BLOB)))
 AND CAST(v.content AS TEXT) ->> 'data_rules' IS NULL ORDER BY w.name
 """
@@ -38,11 +39,12 @@ def read_earlier(queries: RunQueries, names: Sequence[str]) -> dict[str, Workflo
     return {name: read_definition(content) for name, content in rows}
 
 
-def list_earlier_users(queries: RunQueries) -> list[str] | None:
+def list_earlier_users(queries: RunQueries, among: list[str] | None = None) -> list[str] | None:
     """Returns those that may use datasets, or None while the earlier rules still apply."""
     if knows_earlier_rules(queries.database):
         return None
-    return [name for (name,) in queries.database.query(_WITH_DATASETS)]
+    names = None if among is None else as_json(among)
+    return [name for (name,) in queries.database.query(_WITH_DATASETS, (names,))]
 
 
 def judge_earlier(queries: RunQueries, name: str) -> Condition | None:

@@ -101,18 +101,16 @@ class Survey:
         return list(judge_open_keys(workflows))
 
     async def _find_earlier_rules(self) -> list[Condition]:
+        """A rollback can bring such a workflow back."""
         changed, self._republished = self._republished, set()
-        found = dict(self._earlier or {})
-        if self._earlier is not None:
-            names = sorted(changed & found.keys())
-        elif (users := await self._query(list_earlier_users)) is not None:
-            names = users
-        else:
-            return []
-        for name in names:  # One at a time, because each may have to render templates.
-            found.pop(name, None)
-            if condition := await self._query(judge_earlier, name):
-                found[name] = condition
+        found = {name: x for name, x in (self._earlier or {}).items() if name not in changed}
+        if changed or self._earlier is None:
+            among = None if self._earlier is None else sorted(changed)
+            if (names := await self._query(list_earlier_users, among)) is None:
+                return []
+            for name in names:  # One at a time, because each may have to render templates.
+                if condition := await self._query(judge_earlier, name):
+                    found[name] = condition
         self._earlier = found
         return list(found.values())
 
