@@ -9,7 +9,7 @@ import json
 import random
 from contextlib import asynccontextmanager
 
-from api_node import play, problem_of, shell
+from api_node import problem_of, shell
 from api_senders import HOOKS, play_staffed, post, start_runs
 
 from grampus.api import refused_deliveries
@@ -115,19 +115,6 @@ def test_a_large_push_starts_a_run(tmp_path, monkeypatch):
         assert (await post(node, url, b" " * 2000, {})).status_code == 202
 
     play_staffed(tmp_path, scenario)
-
-
-def test_a_cluster_with_released_servers_takes_what_it_took(tmp_path):
-    async def scenario(node):
-        url = f"a?token={(await follow(node, 'a'))['token']}"
-        assert (await post(node, url, b"1", {})).status_code == 202
-        large = await post(node, url, json.dumps("x" * 70_000).encode(), {})
-        assert "more than 64 KiB" in problem_of(large, 409, "version-mismatch")["detail"]
-        answer = await node.client.put(f"{HOOKS}/b", json={"scheme": "slack"})
-        problem_of(answer, 409, "version-mismatch")
-        assert await params_of(node, "a", 1) == [1]
-
-    play(tmp_path, scenario, version=7)
 
 
 @asynccontextmanager

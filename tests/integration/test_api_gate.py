@@ -147,9 +147,10 @@ def test_head_is_get_without_its_body(tmp_path: Path) -> None:
 def test_a_lone_node_is_a_member_of_the_version_that_its_ledger_has(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         told = (await node.client.get("/api/v1/cluster")).json()
-        assert [each["apply_version"] for each in told["members"]] == [told["apply_version"]] == [1]
+        assert [each["apply_version"] for each in told["members"]] == [14]
+        assert told["apply_version"] == 14
 
-    play(tmp_path, scenario, version=1)
+    play(tmp_path, scenario, version=14)
 
 
 def test_what_is_not_there_is_a_problem_document_too(tmp_path: Path) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from api_node import Node, play, problem_of, shell
+from api_node import Node, problem_of, shell
 from api_senders import HOOKS, play_staffed, post, start_runs
 
 from grampus.api.http import request_guard
@@ -220,16 +220,6 @@ def test_wrong_events_are_refused(tmp_path: Path) -> None:
         assert "grampus secret put none" in answer.json()["detail"]
 
     play_staffed(tmp_path, scenario)
-
-
-def test_a_cluster_with_older_servers_says_so(tmp_path: Path) -> None:
-    async def scenario(node: Node) -> None:
-        answer = await node.client.post("/api/v1/topics/a", json=1)
-        detail = problem_of(answer, 409, "version-mismatch")["detail"]
-        assert "webhooks and published events need a newer version" in detail
-        assert (await node.client.get(HOOKS)).json() == {"items": []}
-
-    play(tmp_path, scenario, version=1)
 
 
 def test_too_many_events_are_told_to_come_later(

@@ -15,7 +15,6 @@ from grampus.auth.endpoints import attempt_credential, attempt_secret, endpoint_
 from grampus.domain.model import Manifest, ModelFile, ModelFormat, Signature, Tensor
 from grampus.http_client.transport import REFRESH_PATH
 from grampus.ids import content_hash
-from grampus.ledger.commands import RaiseVersion
 from tests.integration.api_node import TOKEN, Node, play, problem_of, shell
 
 MODELS, FILES = "/api/v1/models", "/api/v1/model-files"
@@ -72,7 +71,7 @@ def test_files_are_stored_before_the_version(tmp_path: Path) -> None:
     play(tmp_path, scenario)
 
 
-def test_a_version_is_strict_when_its_client_asks_and_all_servers_can(tmp_path: Path) -> None:
+def test_a_version_is_strict_when_its_client_asks(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         api = node.client
 
@@ -83,14 +82,13 @@ def test_a_version_is_strict_when_its_client_asks_and_all_servers_can(tmp_path: 
             assert set(found["manifest"]) == set(manifest(b"one"))  # Released clients read it.
             return made["version"], msgspec.convert(found["manifest"], Manifest).strict
 
-        api.headers["Grampus-Strict"] = "true"
         assert await added() == (1, False)
-        await node.proposer.propose(RaiseVersion(1, 8))  # type: ignore[arg-type]
+        api.headers["Grampus-Strict"] = "true"
         assert await added() == await added() == (2, True)
         del api.headers["Grampus-Strict"]
         assert await added() == (1, False)
 
-    play(tmp_path, scenario, version=4)
+    play(tmp_path, scenario)
 
 
 def test_aliases_and_deletion(tmp_path: Path) -> None:
@@ -270,17 +268,6 @@ def test_without_users_a_task_uses_keys_and_locks_but_is_no_admin(tmp_path: Path
 
 async def add_again(api: httpx.AsyncClient) -> httpx.Response:
     return await api.post(f"{MODELS}/delay/versions", json={"manifest": manifest(b"one")})
-
-
-def test_a_cluster_with_an_older_server_has_no_models(tmp_path: Path) -> None:
-    async def scenario(node: Node) -> None:
-        assert (await node.client.get(MODELS)).json()["items"] == []
-        refused = await add(node.client, b"one")
-        assert (
-            "models need a newer version" in problem_of(refused, 409, "version-mismatch")["detail"]
-        )
-
-    play(tmp_path, scenario, version=1)
 
 
 def test_the_lineage_names_the_repository_that_a_version_came_from(tmp_path: Path) -> None:

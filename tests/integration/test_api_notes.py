@@ -135,15 +135,6 @@ def test_folders_moves_deletes_and_restores(tmp_path: Path) -> None:
     play(tmp_path, scenario)
 
 
-def test_before_all_servers_know_notes(tmp_path: Path) -> None:
-    async def scenario(node: Node) -> None:
-        assert (await node.client.get(NOTES)).json() == {"items": [], "next": None}
-        answer = await node.client.put(f"{NOTES}/n", content=b"x")
-        assert "notes" in problem_of(answer, 409, "version-mismatch")["detail"]
-
-    play(tmp_path, scenario, version=1)
-
-
 def test_the_stream_of_changes(tmp_path: Path) -> None:
     async def scenario(node: Node, client: httpx.AsyncClient) -> None:
         await client.put(f"{NOTES}/old", content=b"x")

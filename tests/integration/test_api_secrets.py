@@ -66,16 +66,6 @@ def test_errors_name_the_field_and_not_its_content(
     play(tmp_path, scenario)
 
 
-def test_a_cluster_of_an_earlier_version_says_what_to_upgrade(tmp_path: Path) -> None:
-    async def scenario(node: Node) -> None:
-        assert (await node.client.get(f"{API}/secrets")).json() == {"items": []}
-        answer = await node.client.put(f"{API}/secrets/crm", json={"value": TOKEN})
-        problem = problem_of(answer, 409, "version-mismatch")
-        assert "secrets and connections need a newer version" in problem["detail"]
-
-    play(tmp_path, scenario, version=1)
-
-
 def test_the_cluster_advises_to_store_the_backup_key_until_that_is_done(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         api = node.client

@@ -7,10 +7,8 @@ from typing import Any
 
 from api_node import Node, play, shell
 
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import BeginLeadership
 from grampus.ledger.runs.flow_commands import DecideTasks, Decision, NewRun
-from grampus.ledger.versions import newest
 
 
 def report(**params: str) -> dict[str, Any]:
@@ -71,15 +69,3 @@ def test_each_run_names_the_other(tmp_path: Path) -> None:
         assert [reason["code"] for reason in found["tasks"][0]["reasons"]] == ["sub-run"]
 
     play(tmp_path, scenario)
-
-
-def test_a_cluster_that_is_being_upgraded_ignores_what_a_workflow_returns(tmp_path: Path) -> None:
-    async def scenario(node: Node) -> None:
-        definition = shell("clean", "a", returns="a")
-        assert (await node.apply(definition))["version"] == 1
-        await node.proposer.propose(RaiseVersion(1, newest()))  # type: ignore[arg-type]
-        assert (await node.apply(definition))["version"] == 2
-        found = (await node.client.get("/api/v1/workflows/clean")).json()["definition"]
-        assert found["returns"] == "a"
-
-    play(tmp_path, scenario, version=4)

@@ -15,9 +15,7 @@ import httpx
 import pytest
 from api_node import TOKEN, Node, an_id, play, play_live, problem_of, shell
 
-from grampus.errors import GrampusError, InvalidInput, UsageError, VersionMismatch
-from grampus.ledger import versions
-from grampus.ledger.commands import RaiseVersion
+from grampus.errors import GrampusError, InvalidInput, UsageError
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.sdk.answers import Retried, Started, Submitted
 from grampus.sdk.client import Client
@@ -25,10 +23,6 @@ from grampus.sdk.loading.load import load
 from tests.integration.scripted_server import RUN, Request, client_of, serving
 
 TRIAL = "/api/v1/runs:trial"
-
-
-async def raise_version(node: Node) -> None:
-    await node.proposer.propose(RaiseVersion(1, versions.newest()))  # type: ignore[arg-type]
 
 
 def test_a_definition_runs_and_is_not_published(tmp_path: Path) -> None:
@@ -70,10 +64,6 @@ def test_a_definition_runs_and_is_not_published(tmp_path: Path) -> None:
 def test_what_is_wrong_with_a_trial_is_told_and_nothing_is_there(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         needed = shell("w", "a", params=[{"name": "n", "type": "int", "required": True}])
-        answer = await node.client.post(TRIAL, json={"definition": shell("w", "a")})
-        said = problem_of(answer, 409, "version-mismatch")["detail"]
-        assert said.startswith("a trial needs apply version 2, which the cluster")
-        await raise_version(node)
         for body, status, kind in (
             ({"definition": needed}, 422, "invalid-input"),
             ({"definition": needed, "params": {"n": "x"}}, 422, "invalid-input"),
@@ -85,7 +75,7 @@ def test_what_is_wrong_with_a_trial_is_told_and_nothing_is_there(tmp_path: Path)
         assert (await node.client.get("/api/v1/runs")).json()["items"] == []
         assert await node.reads.query(RunQueries.workflow, "w", 1) is None
 
-    play(tmp_path, scenario, version=1)
+    play(tmp_path, scenario)
 
 
 def in_a_thread(folder: Path, ask: Callable[[Client, Node], None]) -> None:
@@ -104,9 +94,6 @@ def test_the_client_tries_a_file_or_a_function(tmp_path: Path) -> None:
     async def scenario(node: Node, http: httpx.AsyncClient) -> None:
         await node.apply(shell("w", "a"))
         with Client(str(http.base_url), TOKEN) as client:
-            with pytest.raises(VersionMismatch):
-                await asyncio.to_thread(client.start, file, trial=True)
-            await raise_version(node)
             run = await asyncio.to_thread(client.start, file, trial=True)
             assert (run.trial, run.version, run.tasks) == (True, 2, 2)
             (loaded,) = load(file)
@@ -118,7 +105,7 @@ def test_the_client_tries_a_file_or_a_function(tmp_path: Path) -> None:
             with pytest.raises(UsageError, match="not the name 'w'"):
                 client.start("w", trial=True)
 
-    play_live(tmp_path, scenario, version=1)
+    play_live(tmp_path, scenario)
 
 
 CALLING = """

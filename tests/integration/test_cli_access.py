@@ -9,7 +9,6 @@ import pytest
 from cli_node import caller, found
 
 from grampus.errors import Forbidden, NotFound
-from grampus.ledger.runs.commands import OpenWorkerSession
 from grampus.sdk.client import Client
 
 
@@ -32,24 +31,6 @@ def grampus(node, capsys):
         return out + err
 
     return run
-
-
-@pytest.mark.parametrize("node", [7], indirect=True)
-def test_the_first_user_waits_for_the_upgrade_of_all_servers(node, capsys):
-    code, _, err = caller(capsys)("user", "add", "anna", "--role", "viewer", "--yes")
-    assert code == 4
-    assert "install the newest Grampus on n1" in err
-
-
-def test_the_first_user_waits_for_workers_that_run_notebooks(node, grampus):
-    node.command(OpenWorkerSession(1, "w1", "i1", "m1", "b1", True, "default", 8))
-    kernels = [{"name": "python3", "display_name": "Python", "language": "python"}]
-    with Client() as client:
-        client.kv.put("/grampus/kernels/default/w1", json.dumps({"kernels": kernels}))
-        assert "upgrade or drain w1" in grampus("user add anna --yes", code=4)
-        upgraded = json.dumps({"kernels": kernels, "knows_users": True})
-        client.kv.put("/grampus/kernels/default/w1", upgraded)
-    grampus("user add anna --yes")
 
 
 def test_without_users_the_system_account_is_named(grampus):

@@ -116,7 +116,6 @@ def test_an_idle_stdin_ends_the_wait(put, target, data, code, text):
     assert (found, text in errors) == (code, True)
 
 
-@pytest.mark.parametrize("node", [7], indirect=True)
 def test_several_hosts_of_postgresql_are_stored_as_its_drivers_read_them(node, put):
     url = "postgresql+psycopg://etl@db1:5433,[::1],db3:5434/dw?target_session_attrs=read-write"
     assert put(url, data=b"password")[0] == 0

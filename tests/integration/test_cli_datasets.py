@@ -297,11 +297,8 @@ def test_a_job_uses_the_real_dataset(grampus, monkeypatch):
     assert "a job: not published, but its datasets are the real" in grampus("run", "show", run)[1]
 
 
-@pytest.mark.parametrize("version", [10, None])
-def test_jobs_and_notebooks_put_real_versions_without_declaring_them(
-    tmp_path, monkeypatch, capsys, version
-):
-    with found(tmp_path, monkeypatch, version), Client() as client:
+def test_jobs_and_notebooks_put_real_versions_without_declaring_them(tmp_path, monkeypatch, capsys):
+    with found(tmp_path, monkeypatch), Client() as client:
         code, job, error = caller(capsys)("submit", "-d", "--no-folder", "--", "true")
         assert code == 0, error
         empty = {"nbformat": 4, "nbformat_minor": 4, "metadata": {}, "cells": []}
@@ -309,11 +306,10 @@ def test_jobs_and_notebooks_put_real_versions_without_declaring_them(
         for run in map(client.run, (job.strip(), client.notes.run("load.ipynb").id)):
             # Released clients refuse a definition with an unknown field.
             assert "is_job" not in client.workflow(run.workflow, run.version).definition
-            if version is None:
-                write(tmp_path / "rows", by=run.id.encode())
-                monkeypatch.setenv("GRAMPUS_RUN", run.id)
-                with Client() as inside:
-                    assert inside.datasets.put("shop", tmp_path / "rows").trial == ""
+            write(tmp_path / "rows", by=run.id.encode())
+            monkeypatch.setenv("GRAMPUS_RUN", run.id)
+            with Client() as inside:
+                assert inside.datasets.put("shop", tmp_path / "rows").trial == ""
 
 
 def test_publishing_names_unknown_datasets_and_hidden_files(grampus):

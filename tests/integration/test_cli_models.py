@@ -10,13 +10,14 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from cli_node import TOKEN, Call, Node, caller, found
 
 from grampus import models
+from grampus.domain.model import Manifest
 from grampus.errors import ConditionFailed, InvalidInput, NotFound, Refused
-from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.sdk.client import Client
 from grampus.sdk.models.registry import MODELS
 from grampus.sdk.models.transfer import TransferProgress
@@ -226,11 +227,9 @@ def test_a_service_says_when_workers_may_lack_the_packages_of_its_replicas(
     assert (code, "serving extra" in err) == (0, False), err
 
 
-@pytest.mark.parametrize("node", [4], indirect=True)
 def test_an_alias_is_rolled_back_step_by_step(node: Node, grampus: Call) -> None:
     for number in (1, 2):
         grampus("model", "add", "delay", f"{number}.onnx", "--alias", "prod")
-    node.apply([encode_command(RaiseVersion(1, 8))])
     grampus("model", "add", "delay", "3.onnx")
     said = grampus("model", "alias", "delay", "prod", "3")[2]
     assert "undo:  grampus model rollback delay@prod --to 2  # delay@3 → delay@2" in said
@@ -242,12 +241,15 @@ def test_an_alias_is_rolled_back_step_by_step(node: Node, grampus: Call) -> None
     assert "delay@prod" in grampus("model", "rollback", "delay@2")[2]
 
 
-@pytest.mark.parametrize("node", [4], indirect=True)
+def as_stored_by_early_releases():
+    return patch.object(Manifest, "with_strict", lambda manifest, *_: manifest)
+
+
 def test_a_version_whose_columns_are_guessed_has_a_warning(grampus: Call, node: Node) -> None:
     Path("m.pkl").write_bytes(pickle.dumps([1]))
     with Client() as client:
-        client.models.add("old", "m.pkl")
-        node.apply([encode_command(RaiseVersion(1, 8))])
+        with as_stored_by_early_releases():
+            client.models.add("old", "m.pkl")
         client.models.add("new", "m.pkl")
     for command in (["list"], ["show", "old"]):
         said = str(grampus("model", *command))
@@ -265,10 +267,10 @@ def test_show_lists_the_declared_columns(grampus: Call) -> None:
     assert version["columns"] == ["zip (text)", "day (datetime)"]
 
 
-@pytest.mark.parametrize("node", [7], indirect=True)
 def test_an_earlier_matrix_without_names_has_a_warning(grampus: Call) -> None:
-    grampus("model", "add", "bare", "1.onnx")
-    grampus("model", "add", "named", "1.onnx", "--columns", "a,b,c")
+    with as_stored_by_early_releases():
+        grampus("model", "add", "bare", "1.onnx")
+        grampus("model", "add", "named", "1.onnx", "--columns", "a,b,c")
     said = grampus("model", "list")[2]
     assert "warning: bare@1 takes the columns of a request by position" in said
     assert "named" not in said

@@ -14,8 +14,7 @@ import pytest
 from cli_node import Call, Node, Puppet, caller, found, newest
 
 from grampus.domain.run import AttemptState
-from grampus.errors import ConditionFailed, InvalidInput, NotFound, TooLarge
-from grampus.ledger.commands import RaiseVersion, encode_command
+from grampus.errors import ConditionFailed, InvalidInput, NotFound
 from grampus.sdk.client import Client
 
 NOTEBOOK = '{"cells": [], "metadata": {}, "nbformat": 4, "nbformat_minor": 5}'
@@ -84,14 +83,11 @@ def test_deleting_and_bringing_back(grampus: Call, tmp_path: Path) -> None:
     assert grampus("note", "get", "c/n.ipynb")[1] == NOTEBOOK
 
 
-@pytest.mark.parametrize("node", [7], indirect=True)
 def test_wrong_input_is_one_clear_error(grampus: Call, tmp_path: Path) -> None:
     (tmp_path / "n.ipynb").write_text("text")
-    (tmp_path / "large").write_bytes(bytes(16 * 1024 * 1024 + 1))
     for command, text in (
         (("put", "n.ipynb"), "n.ipynb is not a notebook"),
         (("put", "none"), "none cannot be read"),
-        (("put", "large"), "16 MiB"),
         (("put", "n.ipynb", "a/../b"), "the name `..` is not allowed"),
     ):
         code, out, err = grampus("note", *command)
@@ -172,12 +168,9 @@ def test_a_workflow_with_a_param_without_effect_is_applied(
     assert err.count("note: task a: n.ipynb has no param `rws` (did you mean `rows`?)") == 1
 
 
-@pytest.mark.parametrize("node", [3], indirect=True)
 def test_large_files_are_streamed(node, grampus, tmp_path):
     data = os.urandom(1 << 20) * 40
     (tmp_path / "large.bin").write_bytes(data)
-    assert "until every server is upgraded" in grampus("note", "put", "large.bin")[2]
-    node.apply([encode_command(RaiseVersion(1, 8))])
     tracemalloc.start()
     try:
         assert grampus("note", "put", "large.bin")[:2] == (0, "1\n")
@@ -225,9 +218,3 @@ def test_moving_or_deleting_a_scheduled_notebook_names_its_workflow(node, grampu
     for path, code in (("c/n.ipynb", 0), ("x/n.ipynb", 4)):
         assert grampus("note", "schedule", path, "0 6 * * *", "--name", "note_n")[0] == code
     assert "note_n runs c/n.ipynb" in grampus("note", "delete", "c/n.ipynb")[2]
-
-
-@pytest.mark.parametrize("node", [7], indirect=True)
-def test_an_older_cluster_refuses_a_large_note(node):
-    with Client() as client, pytest.raises(TooLarge):
-        client.notes.put("large", bytes(16 * 1024 * 1024 + 1))

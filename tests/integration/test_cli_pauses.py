@@ -9,8 +9,8 @@ from cli_node import caller, found
 
 from grampus.cli.times import parse_time
 from grampus.sdk.client import Client
-from tests.integration.api_node import TOKEN, play, shell
-from tests.integration.api_team import Member, add_user, upgrade
+from tests.integration.api_node import play, shell
+from tests.integration.api_team import add_user, upgrade
 
 FLOW = 'workflow: {}\nschedule: {{cron: "0 6 * * *"}}\ntasks: {{a: {{shell: "true"}}}}\n'
 DAY = (datetime.now(UTC) + timedelta(days=3)).date()
@@ -155,17 +155,3 @@ def test_a_project_needs_the_role_for_all_its_schedules(tmp_path):
         assert f"source shop until {ends[0]}" in await root.list("/audit", "target")
 
     play(tmp_path, scenario)
-
-
-def test_a_cluster_before_its_upgrade_refuses_an_end_and_shows_its_pauses(tmp_path):
-    async def scenario(node):
-        root = Member(node, TOKEN)
-        await root.apply(shell("load", schedule={"cron": "0 3 * * *"}))
-        for path in ("/schedules/load", "/workflows/load", "/sources/shop"):
-            refused = await root.send("POST", f"{path}/pause?until={DAY}T06:00:00Z")
-            assert "version-mismatch" in refused.text
-        for path in ("/schedules", "/workflows"):
-            await root.do("POST", f"{path}/load/pause")
-            assert await root.list(path, "paused_until") == [None]
-
-    play(tmp_path, scenario, version=13)

@@ -60,25 +60,6 @@ def test_a_proposal_during_an_upgrade_composes_no_handlers(monkeypatch):
     ledger.check_apply_version(commands)
 
 
-def test_versions_get_rowids_and_keep_every_row_that_refers_to_them():
-    do(ledger := Ledger(None), RaiseVersion(1, 11), publishing("w"))
-    db = ledger.database
-    db.execute("UPDATE workflow_version SET bundle = 'b', trial = 2, applied_at = 3")
-    reads = ["SELECT name, version, content, bundle, applied_at, trial FROM workflow_version"]
-    for (table,) in db.query(
-        "SELECT name FROM sqlite_schema WHERE sql LIKE '%S workflow_version%'"
-    ):
-        columns = [row[1] for row in db.query(f"PRAGMA table_info({table})")]
-        db.execute(f"INSERT INTO {table} VALUES ('w'{', 1' * (len(columns) - 1)})")
-        reads.append(f"SELECT {', '.join(columns)} FROM {table}")
-    before = list(map(db.query, reads))
-    do(ledger, RaiseVersion(1, 12))
-    assert len(reads) == 7
-    assert list(map(db.query, reads)) == before
-    db.execute("DELETE FROM workflow_version WHERE rowid = 1")
-    assert not any(map(db.query, reads))
-
-
 @pytest.mark.parametrize(
     ("failing", "error", "kind", "started"),
     [(1, Overloaded, "overloaded", 0), (2, Overloaded, "", 5), (2, NoQuorum, "unknown-outcome", 2)],

@@ -10,9 +10,7 @@ from pathlib import Path
 import pytest
 from cli_node import Call, Node, caller, found
 
-from grampus.errors import Compacted, InvalidInput, VersionMismatch
-from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.versions import newest
+from grampus.errors import Compacted, InvalidInput
 from grampus.sdk.client import Client
 from tests.support.waiting import until
 
@@ -67,12 +65,8 @@ def test_the_command_prints_a_line_for_each_event(node: Node, grampus: Call) -> 
     assert (line["topic"], line["data"]) == ("stop/w1", {"a": "ö"})
 
 
-@pytest.mark.parametrize("node", [1], indirect=True)
 def test_what_cannot_be_listened_to_is_refused(node: Node) -> None:
     with Client() as client:
-        with pytest.raises(VersionMismatch):
-            next(client.listen("stop"))
-        node.command(RaiseVersion(1, newest()))  # type: ignore[arg-type]
         with pytest.raises(InvalidInput, match="not a topic"):
             next(client.listen("no topic"))
         with pytest.raises(Compacted, match="there is no event 99 yet"):

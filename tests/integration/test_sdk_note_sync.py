@@ -8,7 +8,6 @@ import os
 import pytest
 from cli_node import found
 
-from grampus.domain.note_path import NOTE_LIMIT
 from grampus.domain.note_sync import Edit
 from grampus.errors import InvalidInput, NotFound, Refused
 from grampus.ids import content_hash
@@ -37,7 +36,7 @@ def outcomes(notes, *edits):
 
 
 def test_files_go_up_and_down(notes):
-    sync, large = notes.sync, os.urandom(NOTE_LIMIT + 1)
+    sync, large = notes.sync, os.urandom(16 * 1024 * 1024 + 1)
     small = {f"p/{number}.txt": b"x" * number for number in range(199)}
     assert sync.upload_many(list(small.values())) == [*map(content_hash, small.values())]
     assert sync.upload(io.BytesIO(large)) == (content_hash(large), len(large))

@@ -18,7 +18,10 @@ def test_a_clone_never_repeats_what_its_original_still_runs() -> None:
 
 @pytest.mark.teeth
 def test_trusting_the_ids_is_noticed(monkeypatch) -> None:
-    monkeypatch.setattr(worker_sessions, "SITE_VERSION", 1000)
+    def trusts_the_ids(tx, old, command):
+        return "it was started again" if command.clean and old.folder == command.folder else None
+
+    monkeypatch.setattr(worker_sessions, "_why_ended", trusts_the_ids)
     with pytest.raises(
         (AssertionError, pytest.fail.Exception), match="is LOST, but its warden runs"
     ):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -12,6 +13,7 @@ from grampus.domain.run import FINAL_ATTEMPT, AttemptState, RunState
 from grampus.errors import GrampusError
 from grampus.ledger.runs.apply import attempts, control, worker_sessions
 from grampus.ledger.runs.apply.handlers import HANDLERS
+from grampus.ledger.runs.apply.reruns import planning
 from grampus.ledger.runs.apply.workflows import schedules, workflows
 from grampus.protocol import Ack
 from grampus.scheduler import driver
@@ -225,8 +227,8 @@ def cancels_only_what_runs(patch: Patch) -> None:
 @bug(scenarios.RetryAfterCancel)
 def runs_a_cancelled_run_again(patch: Patch) -> None:
     patch.setattr(control, "_may_run_again", lambda *args: None)
-    # Newer apply versions check again when they plan the round.
-    patch.setattr(control, "RERUN_VERSION", 1_000)
+    # The planner checks again.
+    patch.setattr(planning, "RunState", Mock(wraps=RunState, CANCELLED=None))
 
 
 @bug(1)

@@ -40,14 +40,6 @@ class Directory:
         """Returns `has_users` of the table. Once that is True, this never waits."""
         return self._table.has_users or (await self.table()).has_users
 
-    async def is_supported(self) -> bool:
-        """Returns True if the ledger can store users. An upgrade has no event, so until then each
-        call asks the ledger."""
-        if not self._table.is_supported:
-            async with self._reading:
-                await self._read()
-        return self._table.is_supported
-
     async def _read(self) -> None:
         changes = self.changes
         self._table = await self._backend.reads.query(read_table)

@@ -11,7 +11,7 @@ import logging
 
 from grampus.api.backend import Backend
 from grampus.domain.scalars.stored_reason import storable_reason
-from grampus.errors import GrampusError, OutcomeUnknown, VersionMismatch
+from grampus.errors import GrampusError, OutcomeUnknown
 from grampus.ids import is_name
 from grampus.ledger.topics.commands import RecordRefusals
 from grampus.ledger.topics.hooks import MAX_HOOKS
@@ -77,8 +77,8 @@ class RefusedDeliveries:
         try:
             if now:
                 await backend.propose(*now)
-        except (VersionMismatch, OutcomeUnknown):
-            # The cluster cannot record them yet, or may have done so.
+        except OutcomeUnknown:
+            # The cluster may have recorded them.
             for each in now:
                 log.warning("hook %s refused %d requests: %s", each.hook, each.count, each.reason)
         except GrampusError:

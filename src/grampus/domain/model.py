@@ -53,8 +53,8 @@ class ModelFormat(StrEnum):
     FILES = "files"
 
 
-#: The formats that servers know since `NEW_FORMATS_VERSION`, an apply version.
-NEW_FORMATS, NEW_FORMATS_VERSION = (ModelFormat.HUGGINGFACE, ModelFormat.FILES), 10
+#: The formats of a folder that has no Python objects or modules of its own.
+FOLDER_FORMATS = (ModelFormat.HUGGINGFACE, ModelFormat.FILES)
 
 
 class Tensor(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

@@ -9,8 +9,6 @@ from grampus.errors import InvalidInput, Problem
 
 #: Maximum size in bytes of a notebook, and of any other note.
 NOTEBOOK_LIMIT, FILE_LIMIT = 64 * 1024 * 1024, 256 * 1024 * 1024
-#: Maximum size of a note in bytes before apply version 8.
-NOTE_LIMIT = 16 * 1024 * 1024
 #: Maximum size of a name and of a whole path in bytes, and maximum number of names in a path.
 NAME_LIMIT, PATH_LIMIT, DEPTH_LIMIT = 255, 1024, 32
 NOTEBOOK_SUFFIX = ".ipynb"

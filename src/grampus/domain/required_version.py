@@ -23,13 +23,14 @@ from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.datasets.latest import has_latest
 from grampus.domain.datasets.options import DATASET_OPTIONS, has_read_options, has_write_options
 from grampus.domain.definition.canonical_forms import has_own_order
+from grampus.domain.definition.feature_versions import BOOKING_VERSION, FOLDER_VERSION
 from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.definition.project_lines import has_project
 from grampus.domain.definition.python_calls import has_new_call
 from grampus.domain.flow.rules import has_rules
 from grampus.domain.graph import references_of, templated_fields
 from grampus.domain.param_schema import Declared
-from grampus.domain.resources.booking import BOOKING_VERSION, has_new_resources
+from grampus.domain.resources.booking import has_new_resources
 from grampus.domain.schedules.awaited_tick import ALL
 from grampus.domain.schedules.event_request import REQUEST_ROOTS
 from grampus.domain.schedules.schedule_names import schedules_of
@@ -59,9 +60,6 @@ from grampus.domain.workflow import (
     Wait,
     Workflow,
 )
-
-#: The apply version that has `Notebook.folder`.
-FOLDER_VERSION = 8
 
 
 class Feature(NamedTuple):

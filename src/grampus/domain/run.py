@@ -91,8 +91,7 @@ BLOB_LIMIT = 64 * 1024**3
 MAX_KEPT_FILES = 100_000
 #: Takes the place of the hash of files that `keep` has released.
 EXPIRED_FILES = "0" * 64
-#: Maximum size of what is held in memory as a whole, such as a notebook or an HTTP response. Up to
-#: apply version 8, it was the limit of all blobs.
+#: Maximum size of what is held in memory as a whole, such as a notebook or an HTTP response.
 IN_MEMORY_LIMIT = 256 * 1024 * 1024
 
 
@@ -118,7 +117,7 @@ class Value(Struct, frozen=True, array_like=True):
 
     #: `json` values are shown to users; `pickle` values are only read by tasks of the same
     #: workflow. `notebook` is an executed notebook, whose metadata contain the value as JSON. Only
-    #: notebook tasks have it, which need apply version 3.
+    #: notebook tasks have it.
     encoding: Encoding
     #: The encoded bytes, if there are at most INLINE_LIMIT.
     data: Annotated[bytes, Meta(max_length=INLINE_LIMIT)] | None

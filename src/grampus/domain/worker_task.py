@@ -10,6 +10,7 @@ from __future__ import annotations
 import msgspec
 
 from grampus.domain import workflow
+from grampus.domain.definition.feature_versions import FIRST_STATED_VERSION, MISSING_OUTPUTS_VERSION
 from grampus.domain.graph import otherwise_named, references_of
 from grampus.domain.required_version import NEW_FEATURES, Feature, newest_used
 from grampus.domain.strict_rules import has_conditions
@@ -18,14 +19,9 @@ from grampus.domain.training.gangs import declared_lease
 from grampus.domain.values.export import EXPORT_CALL
 from grampus.domain.workflow import HOLDOUT_CALL, Python, Task, Workflow
 
-#: The first apply version that workers report in `Register.definitions`. Workers that report none
-#: can decode all older features.
-_FIRST_STATED_VERSION = 5
-#: Earlier workers cannot evaluate `tasks.a.output.rows | default(0)` if the task has no output.
-_MISSING_OUTPUTS_VERSION = 5
 #: Earlier workers lack these functions.
 _CALL_VERSIONS = {HOLDOUT_CALL: 12, EXPORT_CALL: 14}
-_STATED_FEATURES = tuple(new for new in NEW_FEATURES if new.version >= _FIRST_STATED_VERSION)
+_STATED_FEATURES = tuple(new for new in NEW_FEATURES if new.version >= FIRST_STATED_VERSION)
 _UNSENT = {name: getattr(PLAIN_TASK, name) for name, each in TASK_OPTIONS.items() if not each.sent}
 #: A task alone uses no feature of these.
 _OUTSIDE_OF_TASKS = ("Workflow", "Schedule", "Service", "Notify")
@@ -82,7 +78,7 @@ def needed_definitions(task: Task, may_miss: bool = False) -> int:
     if may_miss:
         used = references_of(given)
         if len(used.needed) < len(used.tasks) or not otherwise_named(task).isdisjoint(used.tasks):
-            least = _MISSING_OUTPUTS_VERSION
+            least = MISSING_OUTPUTS_VERSION
     if isinstance(task.action, Python):
         least = _CALL_VERSIONS.get(task.action.call, least)
     written = msgspec.json.encode(given).decode()

@@ -86,7 +86,7 @@ NEWEST = 15
 SUBJECTS: tuple[Subject, ...] = (
     bookings.BOOKINGS,
     calls.CALLS, calls.PARKING,
-    services.SERVICES, services.MODELS, services.FLOWS, services.ROLLBACKS, services.SCALING,
+    services.SERVICES, services.MODELS, services.ROLLBACKS, services.SCALING,
     services.REQUESTS, services.PREFLIGHTS, services.FINDINGS, services.REPEATED_STEPS,
     services.EXPOSURE,
     backfills.BACKFILLS, backfills.REVERSE, backfills.REPAIRS, OUTDATED,

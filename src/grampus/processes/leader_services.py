@@ -375,9 +375,6 @@ class LeaderServices:
                 lambda: keep_running(
                     "answering keep-alives", self.workers.keep_alives.run, ENDS_LEADERSHIP
                 ),
-                lambda: keep_running(
-                    "registering endpoints", self.workers.register_endpoints, ENDS_LEADERSHIP
-                ),
             ],
         )  # fmt: skip
 

@@ -155,7 +155,6 @@ class StandaloneNode:
         self._replica = replica
         self._connections = connections
         self._keys = keys
-        self._version: Callable[[], int] = lambda: ledger.apply_version
         self._blobs = LocalBlobStore(config.data / "blobs")
         secret_files = ("token", SEED_FILE, WORKER_CREDENTIAL)
         check_secrets(config.data, secret_files)
@@ -271,7 +270,7 @@ class StandaloneNode:
         ca = None if encryption is None else encryption.ca
         keep_stored(self._token, partial(discovery.publish, state, api.url, pid=os.getpid(), ca=ca))
         listing = StandaloneListing(
-            self._keys, self._config, api.url, listener.port, services.gateway_at, self._version
+            self._keys, self._config, api.url, listener.port, services.gateway_at
         )
         tasks = SupervisedTasks(group)
         running = tasks.start(

@@ -133,7 +133,7 @@ class Invocation(Struct, frozen=True, array_like=True):
     lost_attempts: tuple[int, ...] = ()
     #: Only for tasks with `cache`.
     cache: CacheOffer | None = None
-    #: Only for tasks with `requires` or a model, from apply version 10.
+    #: Only for tasks with `requires` or a model.
     pins: PinScope | None = None
     #: The workflow's caller raises the task's exception again, so that becomes its partial output.
     passes_exception: bool = False

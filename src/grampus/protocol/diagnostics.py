@@ -12,8 +12,7 @@ MAX_LOG_BYTES = 1 << 20
 
 
 class GetDiagnostics(Struct, frozen=True, array_like=True, tag="ask-diagnostics"):
-    """Answered by Diagnostics. Only servers that know apply version 11 get it, and workers with
-    `Register.gives_diagnostics`."""
+    """Answered by Diagnostics."""
 
     #: Size of all logs in the answer together, in bytes.
     limit: Annotated[int, Meta(ge=0, le=MAX_LOG_BYTES)]

@@ -102,7 +102,7 @@ class ClockStatusResponse(Struct, frozen=True, array_like=True, tag="clock-told"
 
 class WorkersCutOff(Struct, frozen=True, array_like=True, tag="cut-off"):
     """Reports workers that have just told a follower that they cannot reach the leader. Answered by
-    TakeOver. Only sent to a leader that knows apply version 8."""
+    TakeOver."""
 
     #: Raft id of the follower.
     server: int

@@ -6,7 +6,7 @@ from msgspec import Struct
 
 
 class GetListeners(Struct, frozen=True, array_like=True, tag="ask-listeners"):
-    """Answered by Listeners. Only servers that know apply version 11 get it."""
+    """Answered by Listeners."""
 
     topic: str
 

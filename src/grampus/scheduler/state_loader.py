@@ -60,15 +60,11 @@ _APPLIED_MODELS = """
 SELECT m.task, v.manifest FROM run_model m
 JOIN model_version v ON v.model = m.model AND v.version = m.version WHERE m.run = ?
 """
-_LIVE = """
+_LIVE = f"""
 SELECT a.session, a.n, a.run, a.task, a.attempt, a.slots, a.token, a.lease, r.workflow, r.version,
-    a.started, {cancelled}
-FROM attempt a JOIN run r ON r.id = a.run WHERE a.ended IS NULL ORDER BY a.session, a.n
-"""
-#: 1 if a user has cancelled the task of the attempt.
-_CANCELLED = f"""
-(SELECT mark = 'cancel' FROM task_run t WHERE t.run = a.run AND t.idx =
+    a.started, (SELECT mark = 'cancel' FROM task_run t WHERE t.run = a.run AND t.idx =
     CASE WHEN a.task < {FIRST_ELEMENT} THEN a.task ELSE a.task / {FIRST_ELEMENT} - 1 END)
+FROM attempt a JOIN run r ON r.id = a.run WHERE a.ended IS NULL ORDER BY a.session, a.n
 """
 #: The workers on which a range of tasks has failed.
 _FAILED_ON = """
@@ -91,8 +87,6 @@ WHERE kind = 'worker_failing' AND present AND evidence != '' ORDER BY since, sub
 MAX_NEXT_TASKS = 16
 #: How many tasks of a chain are read at once.
 _READ_AHEAD = 16
-#: The first apply version in which tasks clean up, and in which there are pools.
-FLOW_VERSION = 5
 
 
 class _ReadAhead(NamedTuple):
@@ -334,8 +328,10 @@ class StateLoader:
         return (_ready_task(self._db, graph, run, element, 1, now, False, priority),)
 
     def _sessions(self) -> tuple[WorkerSession, ...]:
-        columns = "id, name, grp, slots, next_n, registered, silent IS NOT NULL, draining"
-        columns += ", endpoints, memory, processors"
+        columns = (
+            "id, name, grp, slots, next_n, registered, silent IS NOT NULL, draining"
+            ", endpoints, memory, processors"
+        )
         rows = self._db.query(f"SELECT {columns} FROM session WHERE ended IS NULL ORDER BY id")
         return tuple(WorkerSession(*row) for row in rows)
 
@@ -354,7 +350,7 @@ class StateLoader:
             version,
             started,
             cancelled,
-        ) in self._db.query(_LIVE.format(cancelled=_CANCELLED)):
+        ) in self._db.query(_LIVE):
             graph = self._graphs.get(self._db, workflow, version)
             assert graph is not None
             needs = graph.endpoints.get(index)

@@ -23,8 +23,9 @@ from grampus.ledger.keys import handlers as cluster_handlers
 from grampus.ledger.keys.commands import Put
 from grampus.ledger.keys.keyspace import Keyspace
 from grampus.ledger.migrations.scripts import scripts
-from grampus.ledger.runs.apply import handlers as runs_handlers
+from grampus.ledger.subject import Subject
 from grampus.server.maintenance import ledger_audit
+from grampus.storage.sqlite.migrations import schema_version
 
 NOW = versions.newest()
 NEXT = NOW + 1
@@ -35,14 +36,18 @@ class Mark(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag
     key: bytes
 
 
-def mark(space: Keyspace, command: Mark) -> str:
-    space.db.execute("INSERT INTO mark (key, at) VALUES (?, ?)", (command.key, command.at))
+def mark(tx: Any, command: Mark) -> str:
+    tx.db.execute("INSERT INTO mark (key, at) VALUES (?, ?)", (command.key, command.at))
     return "marked"
 
 
+plain_apply_put = cluster_handlers.HANDLERS[Put]
+
+
 def put(space: Keyspace, command: Put) -> object:
-    answer = cluster_handlers.HANDLERS[NOW][Put](space, command)
-    space.db.execute("UPDATE kv SET puts = puts + 1 WHERE key = ?", (command.key,))
+    answer = plain_apply_put(space, command)
+    if schema_version(space.db) == NEXT:
+        space.db.execute("UPDATE kv SET puts = puts + 1 WHERE key = ?", (command.key,))
     return answer
 
 
@@ -70,8 +75,9 @@ def has_seven_slots(workflow: Workflow) -> bool:
     return any(task.slots == 7 for task in workflow.tasks)
 
 
-cluster_handlers.HANDLERS[NEXT] = {**cluster_handlers.HANDLERS[NOW], Put: put, Mark: mark}
-runs_handlers.HANDLERS[NEXT] = runs_handlers.HANDLERS[NOW]
+versions.NEWEST = NEXT
+versions.SUBJECTS += (Subject(since=NEXT, commands={Mark: mark}),)
+cluster_handlers.HANDLERS[Put] = put
 scripts()[NEXT] = Path(__file__).with_name("schema_next.sql").read_text()
 ClusterServer.put = marking_put  # type: ignore[method-assign]
 Handler._start_put = start_put

@@ -38,16 +38,13 @@ def ms(text: str) -> int:
 
 
 class DeadlineWorld(World):
-    #: The apply version at the start; 0 is the newest.
-    first_version = 0
-
     def __init__(self, start: str = "2026-11-20 12:00", slots: int = 4) -> None:
         self.is_down = False
         self.answers: list[object] = []
         #: Commands about deadlines, with their answers.
         self.decided: list[tuple[Any, object]] = []
         super().__init__(slots)
-        self.propose(RaiseVersion(self.now, self.first_version or newest()))  # type: ignore[arg-type]
+        self.propose(RaiseVersion(self.now, newest()))  # type: ignore[arg-type]
         self.now = ms(start)
         self.lead()
 
@@ -84,9 +81,7 @@ class DeadlineWorld(World):
 
     def apply(self, flow: Workflow) -> None:
         (answer,) = self.propose(
-            ApplyWorkflow2(
-                self.now, flow.name, self.first_version or newest(), pack_definition(flow.content())
-            )
+            ApplyWorkflow2(self.now, flow.name, newest(), pack_definition(flow.content()))
         )
         assert not isinstance(answer, Refusal), answer
 

@@ -20,7 +20,7 @@ from grampus.api.schemas.runs.runs import StartRequest, TrialRequest
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.service import WORKBENCH, service_path
 from grampus.domain.workflow import Notebook, Task, Workflow
-from grampus.errors import InvalidInput, VersionMismatch
+from grampus.errors import InvalidInput
 from grampus.ledger.bucket.commands import UnsetBucket
 from grampus.ledger.quotas.commands import SetQuota
 from tests.support.looped import looped
@@ -56,16 +56,6 @@ def test_requests_that_start_other_runs_have_other_hashes():
     hashes = {*map(starts.request_hash, runs)}
     hashes |= {trials.request_hash(Workflow("w", ()), each) for each in tried}
     assert len(hashes) == 10
-
-
-@looped
-async def test_an_older_cluster_cannot_begin_an_airflow_dag_in_the_middle():
-    dag = Mock(tasks=[Mock(airflow=True)])
-    backend = AsyncMock()
-    backend.reads.query.return_value = False
-    backend.cluster.request.return_value = b'{"apply_version": 9}'
-    with pytest.raises(VersionMismatch, match="apply version 10"):
-        await starts.window_and_params(backend, dag, Mock(first="t"), Mock(id="r"), 0)
 
 
 def test_drivers_do_not_count_as_streams():

@@ -49,8 +49,7 @@ def backend(monkeypatch):
         SimpleNamespace(pattern=pattern, slots=slots, gpus=None, priority=None)
         for pattern, slots in (("bi_*", 1), ("ml_*", 2))
     ]
-    for module in (quotas, storage):
-        monkeypatch.setattr(module, "propose_newer", lambda _, made, why: backend.propose(made))
+    backend.propose.return_value = [None]
     monkeypatch.setattr(storage, "StorageAnswer", Mock())
     return backend
 

@@ -20,7 +20,6 @@ from grampus.domain.resources.room import Gpu, GpuRoom, Room, WorkerRoom
 from grampus.domain.run import IN_MEMORY_LIMIT, AttemptState, TaskState, Value
 from grampus.domain.service import WORKBENCH
 from grampus.errors import Forbidden, NotFound, Refused, TooLarge
-from grampus.ledger.apply_versions import VISIT_VERSION
 from grampus.protocol import PortOpened
 from tests.support.looped import looped
 
@@ -42,9 +41,8 @@ def rights(user="ada", pattern="ml_*", role=Role.AUTHOR):
     return Rights(caller, role)
 
 
-def run_of_ada(workflow="ml_a", version=VISIT_VERSION):
+def run_of_ada(workflow="ml_a"):
     return backend_with(
-        apply_version=version,
         run=SimpleNamespace(workflow=workflow, version=3),
         read_scope=SimpleNamespace(user="ada", pattern="ml_*"),
         workflow=lambda name, version: SimpleNamespace(definition=(name, version)),
@@ -68,7 +66,6 @@ async def test_the_author_enters_with_the_rights_that_the_runs_version_needs(mon
         (rights("bob"), {}, "only its author, ada, and admins"),
         (rights(pattern="ml_a"), {}, "the tasks of this run have rights on ml_"),
         (ADMIN, {"workflow": WORKBENCH}, "belongs to the Workbench"),
-        (ADMIN, {"version": VISIT_VERSION - 1}, "newest Grampus"),
     ],
 )
 @looped

@@ -12,7 +12,7 @@ from grampus.datasets import compression
 from grampus.datasets.blobs import Damaged
 from grampus.datasets.restore import read_file
 from grampus.domain.datasets.formats import FIRST_FORMAT_MARK
-from grampus.ledger.runs.dataset_formats import choose_format, has_new_format
+from grampus.ledger.runs.dataset_formats import has_new_format
 from grampus.sdk.datasets.moved_tables import check_download, check_upload
 from grampus.storage.sqlite import Database
 from tests.support.samples.dataset_folders import CHUNK, MIB, Shelf, noise, patch, picture, write
@@ -62,7 +62,6 @@ def test_a_python_without_the_codec_uses_plain_packs(shelf, data, monkeypatch):
 
 
 def test_format_1_lasts_until_it_may_end_and_never_returns(shelf, data, tmp_path):
-    assert (choose_format(False), choose_format(True)) == (1, 2)
     os.utime(data / "b/rows.csv", (5, 5))
     assert shelf.commit(data, format=1).content.data.startswith(FIRST_FORMAT_MARK)
     assert shelf.sent > len(ROWS)

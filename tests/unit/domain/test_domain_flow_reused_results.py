@@ -1,15 +1,13 @@
 """Whether a result of an earlier run still fits a new one."""
 
 import pytest
-from msgspec.structs import replace
 
 from grampus.domain.flow.reused_results import (
     changed_params,
-    is_redefined,
     may_read_params,
     used_params,
 )
-from grampus.domain.workflow import Notebook, Python, Retry, Shell, Task
+from grampus.domain.workflow import Notebook, Python, Shell, Task
 
 TASK = Task("a", Shell("true"))
 
@@ -31,23 +29,3 @@ def test_a_change_concerns_only_the_tasks_that_use_the_param(command, used):
 def test_code_can_read_params_without_a_template():
     actions = Python("m:f"), Notebook("n.ipynb"), Shell("true")
     assert [may_read_params(Task("a", each)) for each in actions] == [True, True, False]
-
-
-@pytest.mark.parametrize(
-    ("field", "value", "expected"),
-    [
-        ("action", Shell("false"), True),
-        ("env", {"A": "1"}, True),
-        ("map", "{{ [1] }}", True),
-        ("when", "{{ false }}", True),
-        ("cwd", "sub", True),
-        ("files", True, True),
-        ("image", "python:3", True),
-        ("requires", ("numpy",), True),
-        ("retry", Retry(max=5), False),
-        ("slots", 3, False),
-        ("group", "gpu", False),
-    ],
-)
-def test_only_what_a_task_does_redefines_it(field, value, expected):
-    assert is_redefined(TASK, replace(TASK, **{field: value})) is expected

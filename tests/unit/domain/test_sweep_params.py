@@ -59,24 +59,21 @@ def test_the_descriptions_of_a_list_have_a_limit(monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("version", "piece", "values"),
+    ("piece", "values"),
     [
-        (9, b"[1]", [b""]),
-        (10, b"[1,%b,2]" % LARGE, [b"1", b"", b""]),
-        (10, PICKLED, [b""]),
-        (11, b"[null,%b,2]" % LARGE, [b"null", LARGE, b"2"]),
-        (11, PICKLED, [b'{"a":[1,2]}', b"", b"", b""]),
-        (11, b'{"pickles":["A"]}', [b""]),
+        (b"[null,%b,2]" % LARGE, [b"null", LARGE, b"2"]),
+        (PICKLED, [b'{"a":[1,2]}', b"", b"", b""]),
+        (b'{"pickles":["A"]}', [b""]),
     ],
-    ids=range(6),
+    ids=range(3),
 )
-def test_a_trial_has_its_values_or_a_warning(monkeypatch, version, piece, values):
+def test_a_trial_has_its_values_or_a_warning(monkeypatch, piece, values):
     monkeypatch.setattr(element_params, "add_warning", warn := Mock())
-    tx = Mock(db=Book().ledger.database, version=version)
+    tx = Mock(db=Book().ledger.database)
     tx.db.execute("INSERT INTO map_items VALUES ('r', 0, 5, ?)", (piece,))
     for number, expected in enumerate(values, 5):
         assert trial_values(tx, loop(), "r", element_index(0, number), b"{}") == expected
-    assert warn.call_count == (values.count(b"") if version == 11 else 0)
+    assert warn.call_count == values.count(b"")
 
 
 @pytest.mark.parametrize(("items", "values"), [([1], b'{"lr":1}'), (None, b"")])
@@ -85,7 +82,7 @@ def test_a_mapped_sub_workflow_is_a_trial(items, values):
     world.submit("sweep")
     while world.decide():
         pass
-    tx = Mock(db=world.ledger.database, version=11)
+    tx = Mock(db=world.ledger.database)
     run = world.value("SELECT child FROM sub_run")
     assert trial_values(tx, loop(), run, 0, b'{"lr":1}') == values
     both = trial_values(tx, loop({"k": 1}, {"k": 2}), run, 0, b'{"lr":1}')
@@ -106,7 +103,6 @@ def test_the_calls_of_a_loop_are_trials(calls, values):
     db, graph = Book().ledger.database, loop(*calls)
     for index, expected in enumerate(values):
         assert trial_values(Mock(db=db, version=11), graph, "r", index, b"{}") == expected
-        assert trial_values(Mock(db=db, version=10), graph, "r", index, b"{}") == b""
 
 
 @pytest.mark.parametrize(("tag", "fixed"), [('["lr"]', ["seed"]), ("7", ["lr", "seed"])])

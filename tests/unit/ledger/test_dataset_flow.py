@@ -11,7 +11,6 @@ from grampus.domain.datasets.versions import Change
 from grampus.domain.reruns.selection import UNFINISHED, Selection
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Approve, Retry, Schedule, StartWorkflow, Task, Wait, Workflow
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.datasets.idle_turns import MAX_IDLE_MS, next_turn_expiry
 from grampus.ledger.links.commands import CloseLink, FoundLink, LinkWait
 from grampus.ledger.runs.commands import (
@@ -165,20 +164,6 @@ def test_repaired_dates_are_kept_until_their_followers_have_read_them(site):
         site.end(run)
     site.expire_all()
     assert site.versions() == [10, 11, 12]
-
-
-def test_a_run_from_before_the_upgrade_keeps_the_old_rules():
-    site = Site(version=11)
-    site.put("old")
-    site.publish("w", writer(), PLAIN, reader(after=("plain",)))
-    run = site.start("w", 1)
-    site.do(RaiseVersion(site.now, 12))
-    site.end(run, change("own"))
-    site.put("newer")
-    site.end(run)
-    assert site.given(run) == ["newer"]
-    site.end(run)
-    assert site.state(run) == "SUCCEEDED"
 
 
 def test_publishing_names_the_order_that_datasets_add(site):
@@ -360,51 +345,6 @@ def test_other_turns_do_not_expire(site, cause):
     if cause != "alone":
         site.start("w", 2)
     assert next_turn_expiry(site.queries(), site.now + 2 * MAX_IDLE_MS) is None
-
-
-@pytest.mark.parametrize("first", [writer(), writer(map=[0]), Task("load", StartWorkflow("sub"))])
-@pytest.mark.parametrize("how", ["retry", "rerun", "follower"])
-def test_dates_from_before_the_upgrade_keep_their_versions(first, how):
-    site, runs = Site(version=11), []
-    site.publish("sub", writer())
-    site.publish("w", first, reader(after=("load",)))
-    site.publish("mail", reader(), schedule=Schedule(after=("w",)))
-    for date, text in enumerate(["monday", "tuesday"], 1):
-        runs.append(play(site, "w", date))
-        site.end(*site.running(), change(text))
-        site.lead()
-        site.end(runs[-1])
-    site.do(RaiseVersion(site.now, 12))
-    if how == "retry":
-        retry(site, runs[0], "report")
-    elif how == "rerun":
-        site.rerun(runs[0], "report")
-    else:
-        site.start("mail", 1)
-    assert (site.given(*site.running()), site.warnings(*site.running())) == (["monday"], [])
-
-
-@pytest.mark.parametrize("cause", ["deleted", "reused", "relayed"])
-def test_a_reader_warns_if_the_upgrade_could_not_recover_its_version(cause):
-    site = Site(version=11)
-    site.publish("w", writer(), reader(after=("load",)))
-    site.publish("relay", PLAIN, schedule=Schedule(after=("w",)))
-    site.publish(
-        "mail", reader(), schedule=Schedule(after=("relay" if cause == "relayed" else "w",))
-    )
-    run = play(site, "w", 1, "monday", None)
-    play(site, "relay", 1, None)
-    if cause == "reused":
-        site.end(run := site.rerun(run, "report"))
-    elif cause == "deleted":
-        site.do(DeleteRun(site.now, run))
-    site.now += 1_000
-    play(site, "w", 2, "tuesday", None)
-    play(site, "relay", 2, None)
-    site.do(RaiseVersion(site.now, 12))
-    late = site.rerun(run, "report") if cause == "reused" else site.start("mail", 1)
-    assert "before Grampus was upgraded" in site.warnings(late)[0]
-    assert site.warnings(site.start("mail", 2)) == []
 
 
 def test_a_map_that_starts_over_reads_the_new_version(site):

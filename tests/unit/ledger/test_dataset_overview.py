@@ -14,9 +14,9 @@ from tests.support.worlds.writers_site import WritersSite, writes
 FAILED = AttemptState.FAILED
 
 
-@pytest.fixture(params=[12, None], ids=["version 12", "newest"])
-def site(request):
-    return Site(version=request.param)
+@pytest.fixture
+def site():
+    return Site()
 
 
 def nodes(site, visible=ALL_NAMES):
@@ -145,13 +145,6 @@ def test_roles_hide_names_but_not_the_state_of_your_own_data(site):
     assert "hr_" not in repr(nodes(site, visible))
     assert edges(site, visible) == {("etl_out", "etl_sum")}
     assert nodes(site, visible)["etl_out"].troubles == (Trouble("failed"),)
-
-
-def test_the_first_version_with_datasets_has_states_too():
-    site = Site(version=11)
-    site.publish("w", writer())
-    site.end(site.start("w", 1), state=FAILED)
-    assert states(site) == {"shop": "failed"}
 
 
 @pytest.mark.parametrize("atomic", [False, True])

@@ -12,8 +12,8 @@ from tests.unit.ledger.test_kept_events import Shop, run_of
 FAILED, SUCCEEDED = AttemptState.FAILED, AttemptState.SUCCEEDED
 
 
-def with_load(version=None):
-    site = Site(version=version)
+def with_load():
+    site = Site()
     site.publish("load", Task("it", Shell("true")))
     return site
 
@@ -73,12 +73,6 @@ def test_each_named_schedule_has_its_own_dates(schedule, count):
     for row in ("load/eu", old), (schedule, new):
         site.ledger.database.execute("UPDATE run_tick SET schedule = ? WHERE run = ?", row)
     assert len(warn_of_later_run(site.queries(), old)) == count
-
-
-def test_earlier_apply_versions_only_show_it():
-    site = with_load(version=13)
-    old, _ = play(site, 1, FAILED), play(site, 1, SUCCEEDED)
-    assert [len(each) for each in retry(site, old)] == [1, 0]
 
 
 def test_a_run_of_an_event_only_minds_its_own_group():

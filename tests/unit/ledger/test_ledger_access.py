@@ -8,7 +8,6 @@ import pytest
 from grampus.api.identity.targets import target_of
 from grampus.domain.access.people import DAY_MS, MAX_TOKENS_PER_USER, ApiToken, TokenKind
 from grampus.domain.access.roles import ADMIN, Grant, Role
-from grampus.errors import VersionMismatch
 from grampus.ledger.access import audit, rows
 from grampus.ledger.access.commands import (
     AddPerson,
@@ -23,13 +22,11 @@ from grampus.ledger.access.commands import (
 from grampus.ledger.access.queries import (
     AuditFilter,
     has_forgettable,
-    hides_data_by_default,
     list_audit,
     read_table,
 )
 from grampus.ledger.actor import As
 from grampus.ledger.approvals.commands import AnswerTask
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.keys.commands import Put, Written
 from grampus.ledger.runs.commands import CancelRun, DeleteRun, SubmitRun
 from tests.support.worlds.runs_book import Book, refused
@@ -195,20 +192,3 @@ def test_a_wrapped_command_is_as_light_as_itself():
     team = Team()
     for command, is_light in (Put(5, b"k", b"v", None, False), True), (DeleteRun(5, "r"), False):
         assert team.ledger.is_light([msgspec.msgpack.encode(team.as_anna(command))]) is is_light
-
-
-def test_users_wait_for_the_upgrade_of_all_servers():
-    book = Book(version=7)
-    assert not read_table(book.queries).is_supported
-    with pytest.raises(VersionMismatch):
-        book.ledger.check_apply_version([msgspec.msgpack.encode(AddPerson(1, "anna"))])
-
-
-@pytest.mark.parametrize("version", [8, 9])
-@pytest.mark.parametrize("first", [AddPerson(1, "anna"), GrantRole(1, "group:etl", ETL)])
-def test_an_upgrade_does_not_hide_the_data_of_a_node_that_has_users(version, first):
-    book = Book(version=version)
-    book.do(first)
-    book.do(RaiseVersion(2, 9))
-    assert book.do(AddPerson(3, "ben")) == "added"
-    assert hides_data_by_default(book.queries) is (version == 9)

@@ -326,8 +326,6 @@ def random_dag(rng):
 def test_a_run_ends_whatever_attempts_and_users_do(seed):
     rng = random.Random(seed)
     dag = random_dag(rng)
-    if seed >= 4:
-        dag.propose(RaiseVersion(0, 10))
     for step in range(120):
         dag.now += 1000
         name, state = (
@@ -426,7 +424,6 @@ def test_expand_uses_the_length_of_its_own_key():
 
 def rerun(dag, selection, params=b"{}"):
     """Continues the run with version 2. Returns the states of the new run, or the refusal."""
-    dag.propose(RaiseVersion(0, 10))
     command = SubmitPart(dag.now, "new", "w", 2, params, "y", 0, dag.run.tick, "r", selection)
     (answer,) = dag.propose(command)
     if isinstance(answer, c.Refusal):
@@ -462,7 +459,6 @@ def test_a_retry_waits_for_a_setup_behind_a_finished_task(ending):
         task("b", "a", setups=("up",), decides=True),
         task("down", "up b", role="teardown", rule="all_done_setup_success"),
     )
-    dag.propose(RaiseVersion(0, 10))
     for name in ("up", "a", "b", "down"):
         dag.end(name, "failed" if name == "b" else "success")
     dag.do(c.RetryRun, "r", "", "ada")
@@ -478,7 +474,6 @@ def test_a_retry_waits_for_a_setup_behind_a_finished_task(ending):
 @pytest.mark.parametrize(("in_place", "first"), [(True, "a"), (False, "up")])
 def test_only_a_new_run_repeats_a_setup_that_was_not_torn_down(in_place, first):
     dag = Dag(*(tasks := (task("up", role="setup"), task("a", "up", setups=("up",)))))
-    dag.propose(RaiseVersion(0, 10))
     dag.end("up")
     dag.end("a", "failed")
     if in_place:

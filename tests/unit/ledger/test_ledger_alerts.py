@@ -26,7 +26,6 @@ from grampus.ledger.alerts.queries import (
     list_waiting,
     read_notification,
 )
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
@@ -240,22 +239,13 @@ def test_a_restored_ledger_sends_nothing_old(tmp_path: Path) -> None:
 def test_quiet_mutes_a_restored_ledger(tmp_path: Path) -> None:
     path = tmp_path / "ledger.db"
     ledger = Ledger(path)
-    commands: list[Any] = [RaiseVersion(0, 4), AddAlertRule(1, ("failed",), "*", "team", "ann")]
+    commands: list[Any] = [AddAlertRule(1, ("failed",), "*", "team", "ann")]
     ledger.apply(1, 1, [encode_command(command) for command in commands])
     ledger.close()
     drop_old_alerts(path, "ann", quiet=True)
     ledger = Ledger(path)
     (mute,) = list_mutes(RunQueries(ledger.database, GraphCache()), SystemClock().now())
     assert mute.scope == "*"
-    ledger.close()
-
-
-def test_an_old_ledger_is_restored_without_alerts(tmp_path: Path) -> None:
-    path = tmp_path / "ledger.db"
-    Ledger(path).close()
-    drop_old_alerts(path, "ann")
-    ledger = Ledger(path)
-    assert ledger.applied_index == 0
     ledger.close()
 
 

@@ -4,8 +4,6 @@ import pytest
 
 from grampus.domain.run import Value
 from grampus.domain.workflow import Shell, Task
-from grampus.ledger.alerts.commands import AddAlertRule
-from grampus.ledger.alerts.events import AlertRaised
 from grampus.ledger.bucket.commands import (
     DETOUR_MS,
     UNUSED_MS,
@@ -13,7 +11,6 @@ from grampus.ledger.bucket.commands import (
     RecordObject,
     RecordUpload,
     ReleaseObject,
-    ReportBucket,
     ReportDetour,
     RetireObjects,
     SetBucket,
@@ -23,7 +20,6 @@ from grampus.ledger.bucket.queries import (
     find_objects,
     read_detours,
     read_setting,
-    read_storage,
     retired_before,
 )
 from tests.support.worlds.runs_book import Book, refused
@@ -80,26 +76,6 @@ def test_another_bucket_is_refused_until_the_first_holds_nothing(book):
 def test_an_abandoned_bucket_is_left_alone(book):
     book.do(RecordObject(1, 1, A, "h/new", 5), UnsetBucket(2, True))
     assert read_setting(book.queries) is None
-
-
-def test_each_outage_raises_one_alert_before_there_are_conditions():
-    book = Book(version=10)
-    book.do(SetBucket(0, "s3://one"))
-    book.do(AddAlertRule(1, ("worker",), "*", "run:w", "ann"))
-    book.do(ReportBucket(2, "a", "down", False))
-    assert book.events == []
-    book.do(*(ReportBucket(3, server, "down", True) for server in "abc"))
-    assert [type(event) for event in book.events].count(AlertRaised) == 1
-    book.do(ReportBucket(4, "a", "", False))
-    assert read_storage(book.queries, "h/").problems == {}
-    # The reports of servers that died during the first outage don't hide the second.
-    book.do(ReportBucket(5, "a", "down", True))
-    assert AlertRaised in map(type, book.events)
-
-
-def test_a_ledger_of_version_8_has_no_bucket():
-    queries = Book(Task("a", Shell("x")), version=8).queries
-    assert (read_storage(queries, "h/").state, find_objects(queries, [A])) == ("embedded", {})
 
 
 def test_a_workers_upload_is_unverified_and_replaces_no_object(book):

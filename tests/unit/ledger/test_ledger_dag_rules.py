@@ -23,7 +23,6 @@ from grampus.domain.validation.workflow import check_workflow
 from grampus.errors import InvalidInput
 from grampus.ledger.airflow.commands import TakeOverSchedule
 from grampus.ledger.backfills.queries import TickPlan
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs import commands as c
 from grampus.ledger.runs.dag_rows import MAX_QUEUED_TICKS
 from grampus.scheduler.starts import backfill_planner
@@ -57,7 +56,6 @@ class Dags(Office):
     def __init__(self, timetable=HOURLY, **facts):
         super().__init__()
         self.now = hour(0.5)
-        self.do(RaiseVersion(self.now, 10))
         self.deploy(timetable, **facts)
 
     def deploy(self, timetable, has_rules=True, **facts):

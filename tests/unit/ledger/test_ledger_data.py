@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from msgspec import UNSET
 
 from grampus.domain.run import AttemptState
 from grampus.ledger.batch import Batch
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.keys.keyspace import Keyspace
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import (
@@ -65,18 +63,14 @@ def test_a_tick_that_succeeded_is_recorded_when_its_run_ends() -> None:
     assert len(book.data()) == 2, "its next round is one"
 
 
-@pytest.mark.parametrize(("version", "recorded"), [(4, False), (5, True)])
-def test_a_run_for_which_a_user_gives_a_tick_counts_as_one_of_it(
-    version: int, recorded: bool
-) -> None:
-    book = Ticks(version)
+def test_a_run_for_which_a_user_gives_a_tick_counts_as_one_of_it() -> None:
+    book = Ticks()
     book.do(SubmitRun(900, "r1", "w", 1, b"{}", "x", 0, 300))
     (submitted,) = [event for event in book.events if isinstance(event, RunSubmitted)]
-    assert submitted.tick == (300 if recorded else None)
-    assert submitted.by_user is (True if recorded else UNSET)
-    if recorded:
-        book.end("r1")
-        assert book.data() == [("w", 300, "r1")]
+    assert submitted.tick == 300
+    assert submitted.by_user is True
+    book.end("r1")
+    assert book.data() == [("w", 300, "r1")]
 
 
 def test_a_run_without_a_planned_tick_is_not_recorded() -> None:
@@ -115,18 +109,6 @@ def test_only_the_newest_ticks_stay(monkeypatch: pytest.MonkeyPatch) -> None:
         book.fire(tick)
         book.end(run_of(tick))
     assert [tick for _, tick, _ in book.data()] == [200, 300]
-
-
-def test_ticks_from_before_the_version_count_but_start_nothing() -> None:
-    book = Ticks(4)
-    for tick in (100, 200):
-        book.fire(tick)
-    book.end(run_of(100))
-    book.do(RaiseVersion(0, 5))  # type: ignore[arg-type]
-    row = book.ledger.database.one("SELECT name, tick, revision, follows FROM data")
-    assert row == ("w", 100, 0, 0)
-    book.end(run_of(200))
-    assert [tick for _, tick, _ in book.data()] == [100, 200]
 
 
 def test_a_deleted_run_leaves_its_success_and_a_deleted_workflow_nothing() -> None:

@@ -5,12 +5,10 @@ from __future__ import annotations
 import json
 from typing import Any
 
-import msgspec
 import pytest
 
 from grampus.domain.run import AttemptState, RunState
 from grampus.domain.workflow import Endpoint, Param, Shell, Task, Workflow
-from grampus.ledger.commands import RaiseVersion, Refusal
 from grampus.ledger.keys.commands import (
     Delete,
     Deleted,
@@ -22,7 +20,6 @@ from grampus.ledger.keys.commands import (
     TxnDone,
     Written,
 )
-from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
     CancelRun,
@@ -39,8 +36,8 @@ from grampus.ledger.runs.commands import (
 )
 from grampus.ledger.runs.queries.run_list import RunFilter
 from grampus.ledger.services.commands import DeleteService
-from grampus.ledger.services.queries.services import list_endpoints, list_services, read_service
-from tests.support.worlds.runs_book import Book, refused
+from grampus.ledger.services.queries.services import list_endpoints
+from tests.support.worlds.runs_book import refused
 from tests.support.worlds.services_book import ServiceBook, definition
 
 KERNEL = "0b2f3c1e-0000-4000-8000-000000000001"
@@ -207,19 +204,6 @@ def test_only_apply_writes_the_keys_of_endpoints() -> None:
     assert list(book.keys()) == [run]
 
 
-def test_a_key_of_a_user_from_before_can_be_deleted() -> None:
-    ledger = Ledger(None)
-    old = b"/grampus/services/mine"
-
-    def do(index: int, command: Any) -> Any:
-        return ledger.apply(index, 1, [msgspec.msgpack.encode(command)])[0][0]
-
-    assert isinstance(do(1, Put(1, old, b"v")), Written)
-    do(2, RaiseVersion(1, 3))
-    assert isinstance(do(3, Put(1, old, b"v")), Refusal)
-    assert do(4, Delete(1, old)).count == 1
-
-
 def test_commands_for_workflows_and_runs_name_the_command_for_services() -> None:
     book = ServiceBook()
     book.apply()
@@ -255,22 +239,6 @@ def test_cancelling_a_replica_starts_another_one() -> None:
     book.settle()
     assert len(book.keys()) == 1
     assert run not in book.keys()
-
-
-def test_a_ledger_below_version_3_has_no_services_and_goes_on_when_it_is_raised() -> None:
-    """The worker has registered before, and can run endpoints after it registers again."""
-    book = Book(version=1)
-    book.submit("r1")
-    (n,) = book.start("r1")
-    assert list_services(book.queries) == list_endpoints(book.queries) == []
-    assert read_service(book.queries, "web") is None
-    for version in (2, 3):
-        book.do(RaiseVersion(1, version))  # type: ignore[arg-type]
-    assert list_services(book.queries) == list_endpoints(book.queries) == []
-    assert book.end(n) == "done"
-    assert book.state("r1") == RunState.SUCCEEDED
-    assert book.submit("r2") == "created"
-    assert book.start("r2") == [2]
 
 
 def test_lists_of_workflows_and_runs_leave_out_services() -> None:

@@ -89,15 +89,6 @@ def test_an_old_snapshot_is_reported_until_there_is_a_new_one():
     assert len(server.alerts_until(25)) == 3
 
 
-def test_an_older_ledger_lists_its_tokens_and_gets_no_new_command():
-    server = Server(version=9)
-    server.add_rule("ops")
-    server.book.do(token("ci", 10))
-    server.watch.on_snapshot()
-    assert server.alerts_until(9) == []
-    assert [each.id for each in asyncio.run(server.watch.list())] == ["ci"]
-
-
 def test_the_ledger_keeps_the_newest_authority():
     book = Book()
     book.do(PublishAuthority(1, b"first"), PublishAuthority(2, b"second"))

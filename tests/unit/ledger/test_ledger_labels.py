@@ -55,14 +55,6 @@ def test_runs_have_the_newest_labels_of_their_workflow_even_after_its_deletion(m
         assert [run.id for run in book.queries.runs(10, None, wanted)] == found
 
 
-def test_a_ledger_of_an_earlier_version_has_no_labels():
-    book = Alerts(version=7)
-    book.fail("r1")
-    queries, labels = book.queries, Labels(("daily",))
-    assert queries.workflows(10, labels=labels) == []
-    assert queries.runs(10, None, RunFilter(labels=labels)) == []
-
-
 def test_alerts_go_to_the_rules_whose_labels_the_workflow_has():
     book = Labeled()
     book.publish(tags=("daily", "gold"), owners=("data",))

@@ -9,8 +9,6 @@ from grampus.domain.model import ModelOrigin
 from grampus.domain.run import Value
 from grampus.domain.workflow import Notebook, Shell, StepwiseUpdate, Task, Workflow
 from grampus.ids import content_hash
-from grampus.ledger.apply_versions import LINEAGE_VERSION
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.lineage import tracing
 from grampus.ledger.lineage.commands import MeasureVersion, RecordRead
 from grampus.ledger.lineage.queries import (
@@ -31,7 +29,7 @@ from grampus.ledger.runs.commands import (
     SubmitTrial,
     pack_definition,
 )
-from grampus.ledger.services.commands import ControlUpdate, DeleteService, ScaleService, StopService
+from grampus.ledger.services.commands import ControlUpdate, DeleteService, StopService
 from tests.support.worlds.deadline_world import HOUR
 from tests.support.worlds.following_world import BOTH, Flows
 from tests.support.worlds.model_services_book import ModelServices
@@ -233,23 +231,3 @@ def test_every_moment_of_a_service_has_its_versions_and_who_promoted_them():
     assert not read_lineage(book.queries, "m", 1, Visible(("m",))).periods
     promotions = read_lineage(book.queries, "m", 1, ALL_NAMES).promotions
     assert [each.by for each in promotions] == ["eve", "bob"]
-
-
-@pytest.mark.parametrize("is_updating", [False, True])
-def test_services_from_before_the_upgrade_have_their_versions(is_updating):
-    book = ModelServices(StepwiseUpdate(steps=(10, 100)), version=LINEAGE_VERSION - 1)
-    for name in ("web", "stopped"):
-        book.serve(name, alias="prod")
-    book.settle()
-    book.do(StopService(book.at, "stopped", "ann"))
-    if is_updating:
-        book.set(2)
-    book.settle()
-    book.do(RaiseVersion(book.at, LINEAGE_VERSION))
-    periods = list_periods(book.queries, "web", book.at, ALL_NAMES)
-    assert sorted((each.version, each.alias, each.canary) for each in periods) == [
-        (1, "prod", 0), (2, "prod", 1)
-    ][: 1 + is_updating]  # fmt: skip
-    assert not list_periods(book.queries, "stopped", None, ALL_NAMES)
-    book.do(ScaleService(book.at + 1, "web", 3, "ann"))
-    assert list_periods(book.queries, "web", None, ALL_NAMES) == periods

@@ -34,7 +34,6 @@ from tests.support.worlds.datasets_site import (
     without_undo,  # noqa: F401
     writer,
 )
-from tests.support.worlds.runs_book import Book
 from tests.support.worlds.table_site import TODAY, TableSite, reads, writes
 from tests.unit.ledger.test_ledger_dataset_runs import decide, fill, from_task, put_from
 from tests.unit.ledger.test_ledger_models import add_command
@@ -319,12 +318,6 @@ def test_roles_hide_datasets_and_artifacts(site):
 
 def test_what_is_no_run_records_no_inputs(site):
     assert note(site, SourceInput("folder", "shared")) == 0
-
-
-def test_a_cluster_at_apply_version_10_records_no_inputs():
-    book = Book(Task("train", Shell("x")), version=10)
-    book.submit("fit")
-    assert record_input(book.queries, 1, "fit", SourceInput("folder", "shared")) is None
 
 
 @pytest.mark.usefixtures("without_undo")

@@ -3,7 +3,6 @@
 import pytest
 
 from grampus.cluster.locks import place_key
-from grampus.ledger.actor import NO_STAMP, As
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.keys import holders
 from grampus.ledger.keys.commands import (
@@ -14,7 +13,6 @@ from grampus.ledger.keys.commands import (
     Put,
     PutOp,
     Txn,
-    encode_command,
 )
 from grampus.ledger.keys.values import SessionRevoked
 from tests.unit.cluster.test_cluster_rules import Book
@@ -33,7 +31,7 @@ CHANGES = {
 class Line(Book):
     """A lock with a holder and a waiter."""
 
-    def __init__(self, version=11):
+    def __init__(self, version=15):
         super().__init__()
         self.ask(RaiseVersion(1, version))
         self.waiter, self.holder = self.begin("w"), self.begin("h")
@@ -103,21 +101,6 @@ def test_the_session_of_a_node_cannot_be_ended_through_a_lock():
     line = Line()
     line.ask(Put(5, b"/workers/g/w", b"{}", Origin(line.holder), True), Delete(6, line.key))
     assert line.revoked() == []
-
-
-def test_an_upgrade_protects_locks_that_are_held_already():
-    line = Line(10)
-    assert line.ask(Delete(5, line.key))[0].count == 1
-    assert (line.first(), line.revoked()) == ((line.waiter, None), [])
-    assert line.ask(RaiseVersion(6, 11), Delete(7, place_key("job", line.waiter)))[1].count == 1
-    assert (line.first(), line.revoked()) == ((line.waiter, None), [line.waiter])
-
-
-def test_a_user_can_close_a_session_from_before_the_upgrade():
-    line = Line(10)
-    close = encode_command(EndSession(7, line.holder, "closed"))
-    line.ask(RaiseVersion(6, 11), As(7, "anna", "anna", "", NO_STAMP, "", "close", "keys", close))
-    assert line.first() == (line.waiter, None)
 
 
 def test_the_session_of_a_user_expires_with_its_lock():

@@ -9,7 +9,6 @@ import pytest
 from grampus.domain.definition.polling import NOT_YET_EXIT
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Retry, Shell, Task, Wait, Workflow
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
     CancelRun,
@@ -33,7 +32,6 @@ class Looking(World):
 
     def __init__(self, *others: Task, on_failure: Any = "stop", **options: Any) -> None:
         super().__init__()
-        self.propose(RaiseVersion(0, 5))  # type: ignore[arg-type]
         options = {"timeout": HOUR} | options
         look = Task("file", Shell("look"), poll=30 * SECOND, **options)
         load = Task("load", Shell("load"), after=("file",))
@@ -241,7 +239,6 @@ def test_it_says_what_it_waits_for_and_how_long() -> None:
 
 def test_a_wait_looks_again_soon_while_its_file_grows() -> None:
     world = World()
-    world.propose(RaiseVersion(0, 5))  # type: ignore[arg-type]
     tasks = (Task("a", Wait(file="/in/a"), optional=True), Task("b", Shell("x"), after=("a",)))
     content = Workflow("w", tasks).content()
     world.propose(ApplyWorkflow2(world.now, "w", 5, pack_definition(content)))

@@ -11,7 +11,6 @@ from grampus.domain.validation.workflow import check_workflow
 from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Length, Workflow
 from grampus.ledger.airflow.queries import read_states
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs import commands as c
 from grampus.ledger.runs.apply import mapped_groups, maps
 from grampus.ledger.runs.flow_commands import CancelTask, CollectMap, FillMap, SetTask, SubmitPart
@@ -28,7 +27,6 @@ def grouped(name, after="", length=2, group="g", **options):
 
 class NewDag(Dag):
     def publish(self, *tasks, **options):
-        self.propose(RaiseVersion(0, 10))
         workflow = Workflow("w", tasks, on_failure="continue", **options)
         assert check_workflow(workflow) == []
         self.do(c.ApplyWorkflow2, "w", 10, c.pack_definition(workflow.content()))

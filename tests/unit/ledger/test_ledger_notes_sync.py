@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from grampus.domain.note_sync import Move
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.notes import history, queries, sync_apply, sync_queries, versions_kept
 from grampus.ledger.notes.commands import (
     ANY,
@@ -207,20 +206,6 @@ def test_deleted_notes_make_room_only_if_that_is_enough():
     assert (book.versions("typed"), book.versions("written")) == (["123"], [])
     book.do(ForgetNotes(4, 4))
     assert book.size == 7
-
-
-def test_the_upgrade_counts_the_notes_that_exist():
-    book = Notes(7)
-    for path, text in (("a", "123"), ("a", "12345"), ("b", "123")):
-        book.type(path, text)
-    assert book.ask("") is None
-    book.do(RaiseVersion(0, 8))
-    assert book.size == 8
-    first = book.ask("")
-    assert (first.whole, paths(first)) == (True, ["a", "b"])
-    book.type("c", "x")
-    answer = book.ask("", first.cursor)
-    assert (answer.restored, paths(answer)) == (False, ["a", "b", "c"])
 
 
 def test_the_question_names_only_what_has_changed_below_the_folder():

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from grampus.ledger.alerts import notifications
 from grampus.ledger.alerts.commands import MAX_OPEN, BeginTry, Part
 from grampus.ledger.alerts.queries import list_troubled, list_waiting, read_notification
@@ -42,10 +40,9 @@ def test_parts_are_kept_until_all_have_arrived():
     assert (view.state, view.error, view.parts) == ("sent", "", ())
 
 
-@pytest.mark.parametrize(("version", "is_final"), [(8, True), (7, False)])
-def test_a_message_that_is_over_names_who_has_not_got_it(version, is_final):
-    book = ledger(version)
-    view = send(book, TryResult(DEFERRED.error, is_final=is_final, parts=DEFERRED.parts))
+def test_a_message_that_is_over_names_who_has_not_got_it():
+    book = ledger()
+    view = send(book, TryResult(DEFERRED.error, is_final=True, parts=DEFERRED.parts))
     assert (view.state, view.error) == ("sent", DEFERRED.error)
     assert list_troubled(book.queries) == [("team", DEFERRED.error)]
 

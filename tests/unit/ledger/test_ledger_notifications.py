@@ -26,7 +26,6 @@ from grampus.ledger.runs.commands import (
     DeleteRun,
 )
 from grampus.ledger.vault.commands import AddVaultKey, PutItem
-from grampus.ledger.versions import newest
 from tests.support.worlds.alerts_book import Alerts
 from tests.support.worlds.runs_book import refused
 
@@ -144,9 +143,8 @@ def test_a_test_has_no_alerts_and_tells_nobody(monkeypatch: pytest.MonkeyPatch) 
 
 
 @pytest.mark.parametrize("repair", ["test", "connection"])
-@pytest.mark.parametrize(("version", "due"), [(5, 1_800_060), (6, 100)])
-def test_what_waits_is_due_after_a_repair(repair: str, version: int, due: int) -> None:
-    book = Alerts(version=version)
+def test_what_waits_is_due_after_a_repair(repair: str) -> None:
+    book = Alerts()
     book.rule("failed")
     book.rule("failed", to="ops")
     book.fail("r1")
@@ -160,7 +158,7 @@ def test_what_waits_is_due_after_a_repair(repair: str, version: int, due: int) -
         book.do(AddVaultKey(90, "k", "root", b"", ""))  # type: ignore[arg-type]
         book.do(PutItem(100, "connections.team", "*", "slack", {}, "k", b"", None, "ann"))  # type: ignore[arg-type]
     _, open = list_waiting(book.queries)
-    assert [(each.channel, each.next) for each in open] == [("ops", 1_800_060), ("team", due)]
+    assert [(each.channel, each.next) for each in open] == [("ops", 1_800_060), ("team", 100)]
 
 
 def test_old_notifications_are_forgotten_with_their_alerts() -> None:
@@ -195,11 +193,10 @@ def test_only_the_newest_notifications_keep_all_alerts(monkeypatch: pytest.Monke
     assert [alert.run for alert in found[1][1]] == ["r1_0", "r1_1", "r1_2"]  # type: ignore[index]
 
 
-@pytest.mark.parametrize("version", [4, newest()])
 def test_the_list_has_the_titles_that_receivers_saw_without_reading_all_alerts(
-    monkeypatch: pytest.MonkeyPatch, version: int
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    random, book = Random(7), Alerts(version=version)
+    random, book = Random(7), Alerts()
     book.rule("failed")
     for _ in range(60):
         book.fail("r")
@@ -218,7 +215,7 @@ def test_the_list_has_the_titles_that_receivers_saw_without_reading_all_alerts(
                 " notification) VALUES (?, 'team', ?, ?, ?, 'a', 'boom', 1, ?)",
                 (revision, *values, id),
             )
-            if version == newest() and random.random() < 0.1:
+            if random.random() < 0.1:
                 subject = random.choice(["sub-run", "start w"])
                 db.execute("UPDATE alert SET subject = ? WHERE revision = ?", (subject, revision))
         omitted = random.choice([0, 0, 5])

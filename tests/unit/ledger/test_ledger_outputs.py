@@ -6,13 +6,13 @@ from unittest.mock import Mock
 import pytest
 
 from grampus.domain.cache.entries import CachedResult
+from grampus.domain.definition.feature_versions import SPLIT_VERSION
 from grampus.domain.run import EXPIRED_FILES, IN_MEMORY_LIMIT, AttemptState, Value
 from grampus.domain.training.job_files import MAX_KEPT
 from grampus.domain.training.outcome import KeptFiles
 from grampus.domain.workflow import Retry, Shell, Task
 from grampus.ledger.alerts.commands import AddAlertRule
 from grampus.ledger.alerts.events import AlertRaised
-from grampus.ledger.apply_versions import SPLIT_VERSION
 from grampus.ledger.cache.queries import read_columns
 from grampus.ledger.notes.sync_queries import released_blobs
 from grampus.ledger.outputs.commands import (
@@ -68,7 +68,7 @@ def report_split_archive(book, state=AttemptState.SUCCEEDED, **more):
     """Ends the first attempt, and returns what each task that became ready needs of its worker."""
     files = KeptFiles(FILES, 2_000_000, 1)
     report = Report(1, 1, state, 5, 0, files=files, parts=bytes.fromhex(ELEMENT), **more)
-    writer = ReportWriter(Mock(), Mock(now=lambda: 5), lambda: True)
+    writer = ReportWriter(Mock(), Mock(now=lambda: 5))
     book.events.clear()
     book.do(*writer._keep_parts(report), writer._command(report, 5))
     return {each.task: each.definitions for each in book.events if isinstance(each, TaskReady)}
@@ -102,7 +102,7 @@ def test_a_split_archive_keeps_its_parts_as_long_as_any_attempt_has_it():
 
 def test_a_column_lasts_as_long_as_any_result_has_it():
     book = Book(Task("a", Shell("x")), Task("b", Shell("echo {{ tasks.a.output }}"), after=("a",)))
-    writer = ReportWriter(Mock(), Mock(now=lambda: 5), lambda: True)
+    writer = ReportWriter(Mock(), Mock(now=lambda: 5))
     column = bytes.fromhex(ELEMENT)
     for n, index in enumerate((LIST, FILES), 1):
         book.submit(f"r{n}", request=f"r{n}")

@@ -9,13 +9,11 @@ from grampus.clock import SystemClock
 from grampus.domain.definition.origin import Checkout
 from grampus.domain.definition.pins import MAX_HASHES, Pin, canonical_pins
 from grampus.domain.workflow import Shell, Task, Workflow
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.deployments.commands import Deployment, deploy_commands
 from grampus.ledger.packages.changes import describe_package_changes
 from grampus.ledger.packages.commands import RecordPins, RefreshPackages
 from grampus.ledger.packages.queries import list_resolutions
 from grampus.ledger.runs import commands as c
-from grampus.ledger.versions import newest
 from grampus.protocol import PinPackages
 from grampus.scheduler.workers.package_pins import PackagePins, read_scope
 from tests.support.worlds.runs_book import Book, refused
@@ -125,15 +123,6 @@ def test_a_refresh_replaces_the_replicas_of_a_service():
     assert len(set(book.live.values()) - before) == len(book.live) == 2
 
 
-def test_pins_begin_with_apply_version_10():
-    book = Book(TASK, version=9)
-    book.submit("r1")
-    book.start("r1")
-    assert read_scope(book.queries, "r1", 0) is None
-    book.do(RaiseVersion(11, 10))
-    assert read_scope(book.queries, "r1", 0).digests == {}
-
-
 @pytest.mark.parametrize(
     "pin", [Pin("a @ https://x"), Pin("a", "1\n"), Pin("-r"), Pin("a", commit="u:p@host")]
 )
@@ -152,8 +141,8 @@ def test_a_huge_resolution_fits_into_a_command():
 class Project:
     """Deploys workflows, and asks for their pins as a worker does."""
 
-    def __init__(self, version=None):
-        self.book = Book(version=version or newest())
+    def __init__(self):
+        self.book = Book()
 
     async def propose(self, command):
         return [self.book.do(command)]
@@ -261,28 +250,12 @@ def test_each_group_has_its_own_pins():
     assert versions_by_task(book, "r1") == {"a": ["2.0+cpu"], "b": ["2.0+cu128"]}
 
 
-def test_pins_from_before_stay_in_force_for_all_groups_until_a_refresh():
-    book = Book(TASK, ON_GPU, version=10)
-    book.submit("r1")
-    record(book, "r1", "1")
-    assert versions_by_task(book, "r1") == {"a": ["1"], "b": ["1"]}
-    book.do(RaiseVersion(11, 11))
-    assert record_on_gpu(book, "r1", "2") is False
-    assert versions_by_task(book, "r1") == {"a": ["1"], "b": ["1"]}
-    book.do(RefreshPackages(12, "w", "ann"))
-    book.submit("r2")
-    record(book, "r2", "3")
-    assert versions_by_task(book, "r2") == {"a": ["3"], "b": []}
-
-
-@pytest.mark.parametrize(("version", "expected"), [(10, None), (11, "1")])
-def test_a_project_shares_only_pins_that_are_known_to_come_from_the_same_group(version, expected):
-    project = Project(version)
+def test_a_project_shares_only_pins_that_are_known_to_come_from_the_same_group():
+    project = Project()
     project.deploy("both", more=(ON_GPU,))
     record(project.book, "both", "1")
-    project.book.do(RaiseVersion(11, 11))
     project.deploy("weekly")
-    assert project.ask("weekly") == expected
+    assert project.ask("weekly") == "1"
 
 
 @pytest.mark.parametrize(
@@ -299,13 +272,6 @@ def test_a_rollback_says_how_the_packages_differ(book, now, expected):
     book.do(c.SubmitRun(7, "r2", "w", 2, b"{}", "x", 0, 7))
     record(book, "r2", now)
     assert note() == expected
-
-
-def test_a_project_shares_its_pins_before_they_are_per_group():
-    project = Project(10)
-    project.deploy("daily")
-    project.deploy("weekly")
-    assert project.ask("daily", "1") == project.ask("weekly") == "1"
 
 
 def test_pins_follow_a_rename_there_and_back(book):

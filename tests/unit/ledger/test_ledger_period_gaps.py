@@ -156,12 +156,6 @@ def test_both_options_need_a_current_cluster_and_exclude_each_other():
         assert problem.field.endswith("wait.newest")
 
 
-def test_it_also_warns_before_all_servers_are_upgraded(monkeypatch):
-    monkeypatch.setattr(Loads, "first_version", 12)
-    world = Loads(monkeypatch)
-    assert fail_morning(world) in warning(world)
-
-
 def skip_noon(world, task):
     world.add("load", Schedule("0 6,12,18 21 * *", tz="Europe/Paris"), task)
     for time in ("13:00", "19:00"):

@@ -22,7 +22,6 @@ from grampus.ledger.alerts.queries import (
     list_waiting,
     read_notification,
 )
-from grampus.ledger.apply_versions import SUB_RUN_VERSION
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.models.commands import DeleteModel, DeleteModelAlias, DeleteModelVersion
 from grampus.ledger.models.queries import list_models, list_versions, read_model, read_version
@@ -130,10 +129,9 @@ def ask(world: World) -> None:
     queries.runs(50, wanted=RunFilter(workflow="w", params=(("x", "1"),)))
     queries.runs(50, wanted=RunFilter(parent="run0"))
     queries.runs(50, wanted=RunFilter(backfill="bf-1"))
-    if queries.has_version(SUB_RUN_VERSION):
-        passing_runs(queries.database)
-        due_sub_runs(queries.database)
-        read_child(queries.database, "run0", 0)
+    passing_runs(queries.database)
+    due_sub_runs(queries.database)
+    read_child(queries.database, "run0", 0)
     for run in (*queries.resolve_run("run"), *queries.resolve_run("last")):
         queries.run(run)
         queries.tasks(run)
@@ -152,16 +150,20 @@ def ask(world: World) -> None:
     loading.load_run("run1")
 
 
+def count_parameters(sql: str) -> int:
+    return max(map(int, re.findall(r"\?(\d+)", sql)), default=sql.count("?"))
+
+
 def test_every_statement_is_planned_by_an_index(world: tuple[Database, list[str]]) -> None:
     db, statements = world
     assert len(statements) > 40
     wrong = []
     for sql in statements:
-        for *_, step in db.query("EXPLAIN QUERY PLAN " + sql, (0,) * sql.count("?")):
+        for *_, step in db.query("EXPLAIN QUERY PLAN " + sql, (0,) * count_parameters(sql)):
             if WHOLE_SESSION.match(step):
                 wrong.append((sql, step))
             words = step.split()
-            is_literal = step.endswith("-ROW VALUES CLAUSE")
+            is_literal = step.endswith(("-ROW VALUES CLAUSE", "CONSTANT ROW"))
             scanned = words[1] if words[0] == "SCAN" and not is_literal else ""
             if scanned.startswith("(subquery") or not LIVE.isdisjoint(words):
                 continue
@@ -246,33 +248,6 @@ def test_every_statement_for_models_is_planned_by_an_index() -> None:
         assert book.do(DeleteModel(1, "m", "ann")) == 0
 
 
-def test_commands_without_endpoints_do_what_they_did_before_there_were_services() -> None:
-    """Apply version 3 adds no statement to the frequent commands."""
-
-    def statements(version: int) -> list[str]:
-        world, seen = World(slots=2), list[str]()
-        world.propose(RaiseVersion(1, version))  # type: ignore[arg-type]
-
-        def note(cursor: apsw.Cursor, sql: str, values: object) -> bool:
-            seen.append(sql)
-            return True
-
-        flow = Workflow("w", (Task("a", Shell("x"), retry=Retry(1)), Task("b", Shell("x"))))
-        world.propose(ApplyWorkflow(1, "w", pack_definition(flow.content())))
-        world.ledger._graphs.get(world.ledger.database, "w", 1)  # Only a first run reads it.
-        world.ledger.database._connection.exec_trace = note  # type: ignore[assignment]
-        for state in (AttemptState.FAILED, AttemptState.SUCCEEDED, AttemptState.LOST):
-            world.propose(SubmitRun(world.now, f"run-{state}", "w", 1, b"{}", "r", 0, world.now))
-            world.turn()
-            session, n = next(iter(world.attempts))
-            world.report(session, n, state)
-        world.ledger.database._connection.exec_trace = None
-        world.ledger.close()
-        return seen
-
-    assert statements(3) == statements(2)
-
-
 def test_queries_for_copies_of_logs_take_as_many_steps_after_a_long_history() -> None:
     """A plan can use an index and still read all attempts of a session, so steps are counted."""
     world = World(slots=2)
@@ -312,9 +287,8 @@ def test_the_runs_of_one_workflow_are_found_without_those_of_others(
         assert " INDEX run_by_workflow" in plan[0][3], (sql, plan)
 
 
-@pytest.mark.parametrize("version", [4, newest()])
-def test_every_statement_for_alerts_is_planned_by_an_index(version: int) -> None:
-    book = Alerts(version=version)
+def test_every_statement_for_alerts_is_planned_by_an_index() -> None:
+    book = Alerts()
     with scans_nothing_large(book.ledger.database, "c"):
         book.rule("failed", "succeeded", "recovered")
         book.fail("r1")

@@ -11,7 +11,6 @@ from tests.support.worlds.world import World
 
 def test_a_quota_from_its_creation_to_its_end():
     world = World()
-    world.propose(RaiseVersion(1, 8))
     assert list_quotas(world.queries()) == ()
     world.propose(RaiseVersion(1, newest()))
     world.propose(SetQuota(1, "ml_*", 4, 2, None), SetQuota(1, "ml_*", None, 0, -5))

@@ -226,17 +226,16 @@ def test_the_ledger_knows_the_peers_of_the_newest_leader():
 
 
 @pytest.mark.parametrize(
-    ("work", "folder", "version", "is_admitted"),
+    ("work", "folder", "is_admitted"),
     [
-        ("kernel", "new", 0, True),
-        ("replica", "new", 0, True),
-        ("exclusive", "new", 0, False),
-        ("kernel", "f-w1", 0, False),
-        ("kernel", "new", 10, False),
+        ("kernel", "new", True),
+        ("replica", "new", True),
+        ("exclusive", "new", False),
+        ("kernel", "f-w1", False),
     ],
 )
-def test_endpoints_without_a_lease_do_not_keep_a_workers_name(work, folder, version, is_admitted):
-    book = ServiceBook(workers=1, version=version)
+def test_endpoints_without_a_lease_do_not_keep_a_workers_name(work, folder, is_admitted):
+    book = ServiceBook(workers=1)
     (session,) = book.sessions
     if work == "kernel":
         flow = interpreter_workflow("default")

@@ -121,7 +121,6 @@ def test_an_attempt_keeps_the_record_of_its_process():
     ((key, outcome),) = read_outcomes(book.ledger.database, "r1", 0, 2).items()
     shown = {"earlier": ["a"], "count": 1, "why_new": "", "why_ended": "a thread"}
     assert (key, dict(outcome_fields(outcome)["process"])) == ((1, 1), shown)
-    assert read_outcomes(Book(version=12).ledger.database, "r1", 0, 2) == {}
 
 
 def test_an_attempt_keeps_its_transfers():

@@ -10,8 +10,7 @@ import pytest
 
 from grampus.domain.run import SECRET_IN_RESULT, AttemptState, RunState, Value
 from grampus.domain.workflow import Retry, Shell, Task, Workflow
-from grampus.ledger.apply_versions import SECRET_VERSION
-from grampus.ledger.runs.apply.attempts import SLOT_OVERCOMMIT_8
+from grampus.ledger.runs.apply.attempts import SLOT_OVERCOMMIT
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
     CancelRun,
@@ -123,15 +122,10 @@ def test_the_story_says_what_let_a_run_out_of_the_queue() -> None:
     ]
 
 
-@pytest.mark.parametrize(
-    ("version", "reason"),
-    [(1, "not tried again: a failed: no luck"), (6, "not tried again (a failed): no luck")],
-)
-def test_a_task_that_is_not_tried_again_because_the_run_stops_says_so(
-    version: int, reason: str
-) -> None:
+def test_a_task_that_is_not_tried_again_because_the_run_stops_says_so() -> None:
+    reason = "not tried again (a failed): no luck"
     tasks = [Task(name, Shell("x"), retry=Retry(max=up)) for name, up in (("a", 0), ("b", 3))]
-    book = Book(*tasks, on_failure="stop", version=version)
+    book = Book(*tasks, on_failure="stop")
     book.submit("r1")
     for (n,) in [book.start("r1", index) for index in (0, 1)]:
         book.end(n, AttemptState.FAILED, error="no luck")
@@ -213,14 +207,12 @@ def test_retry_asks_what_ended_the_attempt(retry: Retry, report: Any, again: boo
     assert book.task("r1") == ("RETRYING" if again else "FAILED")
 
 
-@pytest.mark.parametrize("version", [3, SECRET_VERSION])
-def test_a_result_with_a_secret_is_not_tried_again(version: int) -> None:
-    """Ledgers of released versions decide as before."""
-    book = Book(Task("a", Shell("x"), retry=Retry(1, on_exit=(0,))), version=version)
+def test_a_result_with_a_secret_is_not_tried_again() -> None:
+    book = Book(Task("a", Shell("x"), retry=Retry(1, on_exit=(0,))))
     book.submit("r1")
     (n,) = book.start("r1")
     book.end(n, AttemptState.FAILED, exception=(SECRET_IN_RESULT,))
-    assert book.task("r1") == ("RETRYING" if version == 3 else "FAILED")
+    assert book.task("r1") == "FAILED"
 
 
 def test_a_retry_is_not_started_before_it_is_due() -> None:
@@ -233,7 +225,7 @@ def test_a_retry_is_not_started_before_it_is_due() -> None:
 
 
 def test_a_worker_is_given_so_many_times_its_slots_and_no_more() -> None:
-    fits = 4 * SLOT_OVERCOMMIT_8 // 2
+    fits = 4 * SLOT_OVERCOMMIT // 2
     book = Book(*(Task(f"t{i}", Shell("x"), slots=2) for i in range(fits + 1)))
     book.submit("r1")
     for index in range(fits):
@@ -322,11 +314,9 @@ def test_lost_attempts_are_replaced_up_to_max_lost() -> None:
     assert (book.task("r1"), book.state("r1")) == ("FAILED", "FAILED")
 
 
-@pytest.mark.parametrize(
-    ("version", "max_lost", "attempts"), [(None, 1, 5), (None, 0, 1), (9, 1, 2)]
-)
-def test_the_first_losses_to_a_dead_warden_are_free(version, max_lost, attempts) -> None:
-    book = Book(Task("a", Shell("x"), max_lost=max_lost), version=version)
+@pytest.mark.parametrize(("max_lost", "attempts"), [(1, 5), (0, 1)])
+def test_the_first_losses_to_a_dead_warden_are_free(max_lost, attempts) -> None:
+    book = Book(Task("a", Shell("x"), max_lost=max_lost))
     book.submit("r1")
     for attempt in range(1, attempts + 1):
         assert book.task("r1") == "READY"

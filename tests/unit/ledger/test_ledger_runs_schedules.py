@@ -358,13 +358,6 @@ def test_params_that_cannot_be_resolved_are_a_row_that_says_why() -> None:
     assert book.runs() == {}
 
 
-def test_a_run_that_somebody_made_under_that_id_is_left_alone() -> None:
-    book = Book("allow", version=7)
-    book.submit(run_of(100))
-    assert book.fire(100) == "failed"
-    assert "another request" in book.reason()
-
-
 def test_a_tick_gets_another_id_if_a_client_has_taken_its_own() -> None:
     book = Book("allow")
     book.submit(run_of(100))

@@ -8,7 +8,6 @@ import pytest
 
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Schedule, Shell, Task, Workflow
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
     CancelRun,
@@ -174,25 +173,6 @@ def test_nobody_else_runs_the_version_of_a_trial() -> None:
     book.attempt("t1")
     said = refused(book.do(SubmitRun(1, "r1", "w", 2, b"{}", "x", 0, 1)), "conflict")
     assert "version 2 of w was tried and not published" in said
-
-
-def test_old_runs_go_on_over_the_raise() -> None:
-    """Runs, queued runs and definitions of apply version 1 continue under version 2."""
-    book = Book(max_active_runs=1, version=1)
-    book.submit("r1")
-    book.submit("r2")
-    (n,) = book.start("r1")
-    before = book.queries
-    assert [r.trial for r in before.runs(9)] == [False, False]
-    book.do(RaiseVersion(5, 2))  # type: ignore[arg-type]
-    assert [r.trial for r in before.runs(9)] == [False, False]
-    book.end(n, AttemptState.FAILED)
-    assert [book.state("r1"), book.state("r2")] == ["FAILED", "RUNNING"]
-    assert book.do(RetryRun(30, "r1", "", "ann"))[0] == 2
-    book.end(book.start("r2")[0])
-    assert book.state("r1") == "RUNNING"
-    assert book.do(DeleteRun(40, "r2")) == "deleted"
-    assert before.workflow("w", 1) is not None
 
 
 @pytest.mark.parametrize("overlap", ["skip", "queue", "cancel_old", "allow"])

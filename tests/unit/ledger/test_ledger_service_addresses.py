@@ -4,7 +4,6 @@ import json
 
 import pytest
 
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.keys.commands import Delete, Put
 from grampus.ledger.keys.queries import KeyQueries
 from tests.support.worlds.services_book import ServiceBook
@@ -40,14 +39,6 @@ def test_an_address_changes_only_when_its_server_is_gone_and_there_is_another():
     for key in (b"/servers/a", b"/servers/b"):
         book.do(Delete(book.at, key))
         assert replica(book) == (B, 2)
-
-
-def test_running_replicas_get_an_address_after_an_upgrade():
-    book = started(10)
-    assert replica(book) == (None, 1)
-    book.do(RaiseVersion(book.at, 11))
-    announce(book, "a")
-    assert replica(book) == (A, 2)
 
 
 @pytest.mark.parametrize(

@@ -182,10 +182,9 @@ def test_a_long_warning_leaves_room_for_the_command():
     assert text.endswith("x…. To go back: grampus service rollback web")
 
 
-def test_notes_rejections_and_earlier_rules_raise_no_warning():
+def test_notes_and_rejections_raise_no_warning():
     assert alerts_after(Book(), "a note")() == []
     assert alerts_after(Book(), "warning: far", "reject")() == []
-    assert alerts_after(Book(version=12), "warning: far")() == []
 
 
 @pytest.mark.parametrize("version", [1, 2])

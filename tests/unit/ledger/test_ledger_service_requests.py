@@ -141,16 +141,6 @@ def test_new_settings_restart_nothing_and_take_no_steps(settings):
     assert list_endpoints(book.queries)[0].concurrency == settings.get("concurrency", 0)
 
 
-def test_version_9_ends_replicas_at_once_and_restarts_for_a_new_range():
-    book = ServiceBook(version=9)
-    book.apply()
-    book.settle()
-    book.busy = set(book.live.values())
-    book.apply(scaling=Scaling(min=1, max=3))
-    book.settle()
-    assert not book.busy & set(book.live.values())
-
-
 def with_alerts(book):
     book.do(AddAlertRule(book.at, ("failed", "recovered"), "*", "ops", "ann"))
     return book

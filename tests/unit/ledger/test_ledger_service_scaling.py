@@ -5,7 +5,6 @@ import pytest
 from grampus.domain.service import WORKBENCH
 from grampus.domain.unused import UNUSED_MS
 from grampus.domain.workflow import Scaling, StepwiseUpdate
-from grampus.ledger.apply_versions import UNUSED_VERSION
 from grampus.ledger.models.commands import DeleteModelVersion, RollBackModelAlias
 from grampus.ledger.services.commands import (
     FollowLoad,
@@ -241,9 +240,3 @@ def test_any_other_number_of_notebook_servers_is_fixed(replicas, is_asleep):
         assert len(list_scaled(book.queries)) == (wanted == 1)
         let_sleep(book)
         assert len(book.live) == (0 if wanted == 1 else wanted)
-
-
-def test_a_notebook_server_stays_awake_until_all_servers_report_its_load():
-    book = notebook_server(UNUSED_VERSION - 1)
-    let_sleep(book)
-    assert (len(book.live), list_scaled(book.queries)) == (1, [])

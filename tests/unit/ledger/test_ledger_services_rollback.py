@@ -96,15 +96,6 @@ def test_the_same_file_does_not_undo_a_rollback(steps: StepwiseUpdate | None) ->
     assert book.serving() == [[2]]
 
 
-def test_before_apply_version_8_the_same_file_undoes_it() -> None:
-    book = Book("web", version=7)
-    book.promote(2)
-    roll_back(book)
-    assert (book.serving(), book.prod) == ([[1]], 2)
-    assert book.serve(alias="prod") == (4, True)
-    assert (read_rollback_plan(book.queries, "web"), book.why_unchanged()) == (None, "")
-
-
 @pytest.mark.parametrize("lift", ["alias", "file", "retry"])
 def test_one_of_several_services_is_held_and_the_alias_stays(lift: str) -> None:
     book = Book("web", "other")

@@ -11,7 +11,6 @@ from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Param, Python, Schedule, StartWorkflow, Task, Wait, Workflow
 from grampus.errors import UsageError
 from grampus.ledger.alerts.commands import AddAlertRule
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import DeleteWorkflow, SubmitTrial, pack_definition
 from grampus.ledger.tick_windows import rows
 from tests.support.worlds.coverage_world import CATCHING_UP, Loads
@@ -175,26 +174,6 @@ def test_a_deleted_workflow_begins_anew(world):
     world.do(DeleteWorkflow(world.now, "load"))
     world.plan_by(at(5))
     assert covered_at(world, "11-02") == tick("11-01 05:00")
-
-
-def test_an_upgraded_ledger_knows_its_last_tick_and_its_gaps(monkeypatch):
-    monkeypatch.setattr(Loads, "first_version", 12)
-    world = Loads(monkeypatch)
-    world.plan_by(at(2), LOAD)
-    world.until("11-25 12:00")
-    first, second, failed, fourth, active = (run.id for run in world.of("load"))
-    for run in (first, second, fourth):
-        world.end_run(run)
-    world.fail(failed)
-    world.do(RaiseVersion(world.now, 13))
-    world.plan_by(at(5))
-    world.until("11-26 12:00")
-    assert world.start_of(world.last()) == tick("11-25 02:00")
-    assert world.covered(world.last()) == tick("11-22 02:00")
-    world.end_run(active)
-    world.end_run(repair := world.by_hand("2026-11-23T02:00"))
-    assert world.start_of(repair) == tick("11-22 02:00")
-    assert covered_at(world, "11-26") == tick("11-25 02:00")
 
 
 def test_only_current_servers_and_workers_get_the_template():

@@ -17,7 +17,7 @@ from grampus.ledger.topics.queries import read_kept_events
 
 
 class Topics:
-    def __init__(self, version: int = 5) -> None:
+    def __init__(self, version: int = 15) -> None:
         self.ledger = Ledger(None)
         self.do(RaiseVersion(0, version))
         self.queries = RunQueries(self.ledger.database, GraphCache())
@@ -74,9 +74,3 @@ def test_the_oldest_events_are_deleted_and_listeners_are_told(
         topics.read("a", after=999)
     kept = topics.ledger.database.value("SELECT value FROM meta WHERE key = 'topic_log_bytes'")
     assert kept == 3 * (EVENT_OVERHEAD + 2)
-
-
-def test_older_ledgers_keep_no_events() -> None:
-    topics = Topics(version=4)
-    topics.send("a")
-    assert read_kept_events(topics.queries, ["a"], 0, 9) is None

@@ -9,14 +9,11 @@ import pytest
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Schedule, Shell, Task, Workflow
 from grampus.ids import run_id_of_key
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.apply.workflows import schedules
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
     BeginLeadership,
-    DeleteWorkflow,
     PauseSchedule,
-    Retain,
     SubmitRun,
     pack_definition,
 )
@@ -85,19 +82,6 @@ def test_each_event_starts_one_run_in_order() -> None:
     assert book.ledger.database.value("SELECT count(*) FROM topic_event") == 0
 
 
-def test_an_event_fails_if_a_client_has_taken_the_id_of_its_run() -> None:
-    """A client can choose any idempotency key, also that of the next event."""
-    book = Orders(overlap="allow", version=7)
-    event, _ = book.send()
-    later, _ = book.send()
-    taken = run_id_of_key(f"event:w:{event}")
-    book.do(SubmitRun(25, taken, "w", book.version, b"{}", "of a client", 0, 25))
-    assert book.fire(event) == "failed"
-    assert book.fire(later) == "run"
-    reason = f"run {taken} exists, and was made by another request"
-    assert book.outcomes() == [(event, "failed", 1, reason), (later, "run", 1, "")]
-
-
 def test_an_event_gets_another_id_if_a_client_has_taken_its_own() -> None:
     book = Orders(overlap="allow")
     event, _ = book.send()
@@ -119,10 +103,8 @@ def test_the_same_key_is_the_same_event_for_a_day() -> None:
 
 
 def test_the_same_key_after_a_day_is_another_event_without_others_between() -> None:
-    book = Orders(version=4)
+    book = Orders()
     first, _ = book.send("weekly-report")
-    assert book.send("weekly-report", at=20 + 7 * DAY) == (first, False), "as it was released"
-    book.do(RaiseVersion(30, 6))  # type: ignore[arg-type]
     assert book.send("weekly-report", at=20 + DAY) == (first, False)
     second, is_new = book.send("weekly-report", at=20 + 7 * DAY)
     assert (is_new, second > first) == (True, True)
@@ -190,7 +172,7 @@ def test_a_paused_schedule_lets_events_pass() -> None:
 
 
 def test_a_new_version_goes_on_and_another_topic_begins_anew() -> None:
-    book = Orders(version=12)
+    book = Orders()
     first, _ = book.send()
     book.publish_version(21, description="newer")
     assert refused(book.fire(first, version=book.version - 1), "conflict")
@@ -198,21 +180,8 @@ def test_a_new_version_goes_on_and_another_topic_begins_anew() -> None:
     second, third = book.send()[0], book.send()[0]
     book.publish_version(22, topic="hook/returns")
     assert refused(book.fire(second), "conflict")
-    reason = "w does not follow hook/orders any more"
-    assert book.outcomes()[-1] == (second, "skipped", 2, reason)
     assert third > second
-    assert book.waiting_bytes() == 0
     assert book.fire(book.send(topic="hook/returns")[0]) == "run"
-
-
-def test_a_deleted_workflow_follows_nothing() -> None:
-    book = Orders(version=12)
-    book.send()
-    assert book.do(DeleteWorkflow(30, "w")) == "deleted"
-    assert book.waiting_bytes() == 0
-    assert waiting_schedules(book.queries) == []
-    assert book.do(Retain(50, 40, 10)) == []
-    assert book.outcomes() == []
 
 
 def test_an_earlier_leader_fires_nothing() -> None:

@@ -6,11 +6,9 @@ from typing import Any
 
 import pytest
 
-from grampus.errors import VersionMismatch
-from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.ledger.vault import apply, queries
 from grampus.ledger.vault.commands import AddVaultKey, DeleteItem, PutItem, RecordKeyBackup
-from tests.support.worlds.runs_book import Book, refused
+from tests.support.worlds.runs_book import refused
 from tests.support.worlds.vault_book import VaultBook
 
 
@@ -79,18 +77,3 @@ def test_each_change_has_an_event_without_content(book: VaultBook) -> None:
     assert (event.change, event.name, event.scope, event.by) == (
         "put", "secrets.a", "etl_*", "ann"
     )  # fmt: skip
-
-
-def test_a_ledger_of_version_3_gets_secrets_when_it_is_raised() -> None:
-    book = Book(version=3)
-    assert queries.list_items(book.queries) == queries.list_keys(book.queries) == []
-    command = encode_command(AddVaultKey(1, "k1", "r1", b"w", ""))  # type: ignore[arg-type]
-    with pytest.raises(VersionMismatch):
-        book.ledger.check_apply_version([command])
-    reader = book.queries
-    assert queries.list_keys(reader) == []
-    book.do(RaiseVersion(2, 4))  # type: ignore[arg-type]
-    book.ledger.check_apply_version([command])
-    book.do(AddVaultKey(1, "k1", "r1", b"w", ""))  # type: ignore[arg-type]
-    book.do(put_command())  # type: ignore[arg-type]
-    assert [key.id for key in queries.list_keys(reader)] == ["k1"], "an open reader notices it"

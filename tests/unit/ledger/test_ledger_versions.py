@@ -24,11 +24,14 @@ from grampus.ledger.keys.values import KeysChanged
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.migrations.scripts import scripts
 from grampus.ledger.runs import commands as runs
-from grampus.ledger.runs.apply import handlers as runs_handlers
 from grampus.ledger.runs.commands import ApplyWorkflow2, Refusal
+from grampus.ledger.subject import Subject
+from grampus.storage.sqlite.migrations import schema_version
 
 NOW = versions.newest()
 NEXT = NOW + 1
+OLDEST = versions.OLDEST_APPLIED
+PLAIN_PUT = cluster_handlers.HANDLERS[Put]
 
 
 class Mark(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="mark"):
@@ -36,20 +39,21 @@ class Mark(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag
 
 
 def put_twice(space: Keyspace, command: Put) -> object:
-    cluster_handlers.HANDLERS[NOW][Put](space, command)
-    return cluster_handlers.HANDLERS[NOW][Put](space, command)
+    if schema_version(space.db) == NEXT:
+        PLAIN_PUT(space, command)
+    return PLAIN_PUT(space, command)
 
 
-def mark(space: Keyspace, command: Mark) -> str:
-    space.db.execute("INSERT INTO mark (key, at) VALUES (?, 1)", (command.key,))
+def mark(tx, command: Mark) -> str:
+    tx.db.execute("INSERT INTO mark (key, at) VALUES (?, 1)", (command.key,))
     return "marked"
 
 
 def learn_the_next_version(patch: pytest.MonkeyPatch) -> None:
     """Adds a next version to this process: a changed handler, a new command, a new table."""
-    table = {**cluster_handlers.HANDLERS[NOW], Put: put_twice, Mark: mark}
-    patch.setitem(cluster_handlers.HANDLERS, NEXT, table)
-    patch.setitem(runs_handlers.HANDLERS, NEXT, runs_handlers.HANDLERS[NOW])
+    patch.setattr(versions, "NEWEST", NEXT)
+    patch.setattr(versions, "SUBJECTS", (*versions.SUBJECTS, Subject(NEXT, {Mark: mark})))
+    patch.setitem(cluster_handlers.HANDLERS, Put, put_twice)
     script = files("tests.acceptance.next_grampus").joinpath("schema_next.sql")
     patch.setitem(scripts(), NEXT, script.read_text())
 
@@ -67,12 +71,12 @@ def version_of_key(ledger: Ledger) -> int:
     return found
 
 
-def test_a_new_ledger_begins_with_the_first_version_whatever_the_program_knows(
+def test_a_new_ledger_begins_with_the_oldest_version_whatever_the_program_knows(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     learn_the_next_version(monkeypatch)
     ledger = Ledger(None)
-    assert (ledger.apply_version, versions.newest()) == (1, NEXT)
+    assert (ledger.apply_version, versions.newest()) == (versions.OLDEST_APPLIED, NEXT)
     ledger.close()
 
 
@@ -111,12 +115,12 @@ def test_what_is_not_known_here_stops_the_process_and_changes_nothing(
             ledger.apply(2, 1, [encode_command(Delete(1, b"/k")), entry])
         ledger.close()
         again = Ledger(path)
-        assert (again.applied_index, again.apply_version, version_of_key(again)) == (1, 1, 1)
+        assert (again.applied_index, again.apply_version, version_of_key(again)) == (1, OLDEST, 1)
         again.close()
     # The newer program continues from there.
     learn_the_next_version(monkeypatch)
     ledger = Ledger(path)
-    with pytest.raises(Outdated, match="Mark is not of apply version 1"):
+    with pytest.raises(Outdated, match=f"Mark is not of apply version {OLDEST}"):
         ledger.apply(2, 1, [MARK])
     ledger.close()
     ledger = Ledger(path)
@@ -145,11 +149,9 @@ def test_no_definition_is_read_before_every_server_can_read_it() -> None:
     """The definition is decoded neither before the proposal nor by `apply`."""
     ledger = Ledger(None)
     needs = [runs.encode_command(ApplyWorkflow2(1, "w", to, b"no server reads that"))
-             for to in (2, NEXT)]  # fmt: skip
-    with pytest.raises(VersionMismatch, match="at apply version 1, and this needs a newer one"):
+             for to in (NOW, NEXT)]  # fmt: skip
+    with pytest.raises(VersionMismatch, match=f"version {OLDEST}, and this needs a newer one"):
         ledger.check_apply_version(needs[:1])
-    with pytest.raises(Outdated, match="ApplyWorkflow2 is not of apply version 1"):
-        ledger.apply(1, 1, needs[:1])
     ledger.apply(1, 1, [raising(NOW)])
     ((answer,), events) = ledger.apply(2, 1, needs[1:])
     assert isinstance(answer, Refusal)
@@ -170,14 +172,7 @@ def test_the_next_program_puts_no_definition_into_the_log_that_this_one_cannot_r
     ledger.close()
 
 
-def test_versions_are_complete() -> None:
-    """Every version has its handlers, and none lacks a command of an earlier one."""
-    numbers = list(range(1, versions.newest() + 1))
-    for table in (cluster_handlers.HANDLERS, runs_handlers.HANDLERS):
-        assert sorted(table) == numbers
-    for tables in (cluster_handlers.HANDLERS, runs_handlers.HANDLERS):
-        for number in numbers[1:]:
-            assert set(tables[number - 1]) <= set(tables[number])  # type: ignore[index]
+def test_each_command_has_its_own_tag() -> None:
     tags = [
         kind.__struct_config__.tag
         for kind in [*versions.command_types(versions.newest()), *commands.COMMAND_TYPES]

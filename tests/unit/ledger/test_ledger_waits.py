@@ -10,7 +10,6 @@ import pytest
 from grampus.domain.definition.until import until_time
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.workflow import Shell, Task, Wait, Workflow
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import ApplyWorkflow2, CancelRun, SubmitRun, pack_definition
 from grampus.ledger.runs.flow_commands import DecideWaits, WaitDecision
 from grampus.ledger.runs.queries.work.open_work import open_work
@@ -30,7 +29,6 @@ class Waiting(World):
     def __init__(self, until: str = "06:00", **options: Any) -> None:
         super().__init__()
         self.now = TICK
-        self.propose(RaiseVersion(0, 5))  # type: ignore[arg-type]
         night = Task("night", Wait(until=until), **options)
         load = Task("load", Shell("load"), after=("night",))
         content = Workflow("w", (night, load)).content()

@@ -56,8 +56,7 @@ def test_a_canary_is_rejected_at_its_first_start():
     assert book.service().rejected.endswith("no such architecture")
 
 
-def test_a_version_that_has_served_keeps_trying_as_do_all_under_older_rules():
-    served, old = services(), services(version=10)
+def test_a_version_that_has_served_keeps_trying():
+    served = services()
     served.apply(replicas=1)
-    old.apply(text=BROKEN, replicas=1)
-    assert fail(served) == fail(old) == 1000
+    assert fail(served) == 1000

@@ -15,7 +15,6 @@ from grampus.domain.airflow.tasks import airflow_task
 from grampus.domain.definition.requirements import environment_key
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Airflow, Notebook, Shell, Task, Workflow
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs import graph_cache
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
@@ -28,6 +27,7 @@ from grampus.ledger.runs.commands import (
 )
 from grampus.ledger.runs.reason_codes import Code, Explanation
 from grampus.ledger.runs.story import listed, span
+from grampus.ledger.versions import newest
 from grampus.scheduler.core.inputs import (
     EnvironmentsReported,
     ReadyTask,
@@ -131,7 +131,6 @@ def test_a_task_that_waits_for_its_environment_uses_no_slot() -> None:
 )
 def test_tasks_that_wait_for_other_dags_in_all_slots_are_explained(operator, slots, told_codes):
     world = World(slots)
-    world.propose(RaiseVersion(0, 10))
     operators = {"a": "TriggerDagRunOperator", "b": operator}
     tasks = [airflow_task(x, Airflow("d.py", "w", x, operator=operators[x])) for x in operators]
     world.propose(ApplyWorkflow(1, "w", pack_definition(Workflow("w", tuple(tasks)).content())))
@@ -340,24 +339,20 @@ def test_a_notebook_waits_for_a_worker_with_jupyter() -> None:
 
 
 def test_a_task_says_which_worker_is_too_old_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(graph_cache, "needed_definitions", lambda task, may_miss: 5)
+    monkeypatch.setattr(graph_cache, "needed_definitions", lambda task, may_miss: newest())
     world = a_world(Task("a", Shell("x")), slots=2)
-    world.pending.append(WorkerConnected(world.session))
+    world.pending.append(WorkerConnected(world.session, definitions=newest() - 1))
     world.turn()
-    assert world.started == [("r1", 0, 1)], "before version 5 there is nothing new in it"
-    world.propose(RaiseVersion(0, 5))  # type: ignore[arg-type]
-    submit(world, "r2")
-    world.turn()
-    (reason,) = told(world, "r2", "a").tasks[0].reasons
+    (reason,) = told(world, "r1", "a").tasks[0].reasons
     assert reason.code == "worker-old"
     assert "the Grampus release of w1 does not know: upgrade a worker of group default" in (
         reason.text
     )
     assert "old warden: stop it without --detach" in reason.text
-    assert world.started == [("r1", 0, 1)]
-    world.pending.append(WorkerConnected(world.session, definitions=5))
+    assert world.started == []
+    world.pending.append(WorkerConnected(world.session, definitions=newest()))
     world.turn()
-    assert world.started == [("r1", 0, 1), ("r2", 0, 1)]
+    assert world.started == [("r1", 0, 1)]
 
 
 def test_a_task_with_secrets_says_what_has_to_be_unlocked() -> None:

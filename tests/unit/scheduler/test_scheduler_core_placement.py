@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from grampus.domain.flow.elements import element_index
-from grampus.ledger.runs.apply.attempts import SLOT_OVERCOMMIT, SLOT_OVERCOMMIT_8
+from grampus.ledger.runs.apply.attempts import SLOT_OVERCOMMIT
 from grampus.scheduler.core.inputs import LiveAttempt, ReadyTask
 from grampus.scheduler.core.placement.avoidance import Avoidance
 from grampus.scheduler.core.placement.candidates import Candidates, place_group
@@ -79,21 +79,21 @@ def test_time_spent_waiting_for_a_slot_does_not_count_as_duration() -> None:
 
 def test_the_ledger_accepts_as_many_attempts_ahead_as_are_placed() -> None:
     assert 1 + MAX_AHEAD_PER_SLOT <= SLOT_OVERCOMMIT
-    assert 1 + ELEMENTS_AHEAD_PER_SLOT <= SLOT_OVERCOMMIT_8
+    assert 1 + ELEMENTS_AHEAD_PER_SLOT <= SLOT_OVERCOMMIT
     assert MAX_ELEMENTS_AHEAD < MAX_QUEUED
 
 
 def test_tiny_elements_of_one_list_are_assigned_further_ahead() -> None:
-    def ahead(took=1, definitions=8, count=40, then="r1"):
+    def ahead(took=1, count=40, then="r1"):
         made = after_short_ones(place(), count=80, took=took)
         for number, run in enumerate([*["r1"] * count, then]):
             index = element_index(0, number)
-            made.reserve(ReadyTask(run, index, 1, 0, "default", 1, 0, definitions=definitions))
+            made.reserve(ReadyTask(run, index, 1, 0, "default", 1, 0))
         return made.slots_ahead(1_000) // made.slots
 
     assert ahead() == ELEMENTS_AHEAD_PER_SLOT
-    others = ahead(took=8), ahead(definitions=5), ahead(count=20), ahead(then="r2")
-    assert others == (MAX_AHEAD_PER_SLOT,) * 4
+    others = ahead(took=8), ahead(count=20), ahead(then="r2")
+    assert others == (MAX_AHEAD_PER_SLOT,) * 3
 
 
 def test_long_attempts_end_the_assignment_ahead() -> None:

@@ -9,11 +9,9 @@ from msgspec.structs import replace
 
 from grampus.domain.cluster.latency import bucket_of
 from grampus.domain.workflow import StepwiseUpdate
-from grampus.ledger.services.queries.services import list_updates
 from grampus.ledger.services.queries.views import UpdateInStep
 from grampus.protocol import VersionTraffic
 from grampus.scheduler.core.service_update import decide, is_above
-from tests.support.worlds.model_services_book import ModelServices
 
 RULES = StepwiseUpdate(steps=(5, 25, 100), each=60_000, least=200, errors=0.01, p99=1.5)
 UPDATE = UpdateInStep("web", 4, 3, 1, 0, False, RULES, 0)
@@ -84,25 +82,6 @@ def test_wrong_requests_of_clients_are_not_the_fault_of_the_next() -> None:
         assert told(60_000, live, following, compares_answers=True).startswith(
             "continue: 0.0 % of 210"
         )
-
-
-@pytest.mark.parametrize("version", [10, 11])
-def test_refusing_everything_counts_only_while_gateways_may_report_no_misses(version: int) -> None:
-    book = ModelServices(RULES, version)
-    for model in (1, 2):
-        book.serve(version=model)
-        book.settle()
-    (update,) = list_updates(book.queries)
-
-    def reason(live: VersionTraffic, following: VersionTraffic) -> str:
-        command = decide(update, book.at, live, following)
-        return command.reason if command else ""
-
-    live, every = refusing(1, 100, 3), refusing(2, 12, 12)
-    for following in (every, refusing(2, 12, 8, 4)):
-        assert reason(live, following).startswith("100.0 % of 12") == (version == 10)
-    assert reason(live, refusing(2, 12, 11)) == reason(refusing(1, 100, 100), every) == ""
-    assert ("finish" in reason(live, replace(every, invalid=12, missed=12))) == (version == 11)
 
 
 def test_a_slow_version_is_rejected_at_the_end_of_its_step() -> None:

@@ -16,7 +16,6 @@ from grampus.domain.workflow import Shell, Task
 from grampus.errors import NoQuorum
 from grampus.ledger import versions
 from grampus.ledger.access.commands import AddPerson
-from grampus.ledger.apply_versions import PROCESS_VERSION
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.outputs.commands import KeepListed
 from grampus.ledger.run_warnings.commands import RecordProcess
@@ -202,7 +201,7 @@ def test_nothing_starts_early_after_a_split_archive(tmp_path: Path, is_split: bo
         await begin(stage, task("a"), task("b", "a"))
         files = KeptFiles("0" * 64, 2_000_000, 1)
         report = Report(stage.worker.session, 1, AttemptState.SUCCEEDED, 5, 0, files=files)
-        commands = [ReportWriter(Mock(), Mock(now=lambda: 5), lambda: True)._command(report, 5)]
+        commands = [ReportWriter(Mock(), Mock(now=lambda: 5))._command(report, 5)]
         if is_split:
             commands.insert(0, KeepListed(5, "", 0, "0" * 64, ("1" * 64,)))
         assert bool(stage.leadership._driver._early_starts(commands)) is not is_split
@@ -214,7 +213,7 @@ def test_the_scheduler_learns_which_worker_has_the_process_of_a_run(tmp_path: Pa
     async def scenario(stage: Stage) -> None:
         await begin(stage, task("a"), task("b", "a"))
         session = stage.worker.session
-        await stage.leadership.propose_reports(RaiseVersion(1_000, PROCESS_VERSION))
+        await stage.leadership.propose_reports(RaiseVersion(1_000, 15))
         await stage.leadership.propose_reports(RecordProcess(1_000, session, 1, process_use()))
         step = ReadyTask(RUN, 1, 1, 0, "default", 1, 0, definitions=13)
         assert stage.leadership.scheduler.queue.inputs.holders(step) == ([session], True)

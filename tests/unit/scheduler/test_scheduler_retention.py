@@ -223,7 +223,6 @@ def test_large_runs_are_deleted_by_several_small_commands(
 
 
 def test_a_note_that_nobody_saves_keeps_its_bytes(site: Site) -> None:
-    site.do(RaiseVersion(1, 3))  # type: ignore[arg-type]
     old, new, unsaved = (site.old_blob(text) for text in (b"old", b"new", b"unsaved"))
     for hash in (old, new):
         site.do(SaveNote(1, "a/n.ipynb", hash, 3, ANY, "", "ann"))  # type: ignore[arg-type]

@@ -158,28 +158,14 @@ ONE, TWO, TEXT = (GOOD._replace(body=b'{"price": %b}' % x) for x in (b"1.5", b"1
 COMPARED = "it disagrees with m@1 on 2 of 2 example requests"
 
 
-@pytest.mark.parametrize("version", [11, 12])
-@pytest.mark.parametrize("following", [TWO, TEXT])
 @looped
-async def test_versions_are_compared_during_an_upgrade_too(version, following):
-    leader = Leader([ONE], following, version=version)
-    async with leader.leading():
-        await until(lambda: not list_preflights(leader.book.queries))
-    rejected = leader.book.service().rejected
-    assert ("`price` is text instead of a float" in rejected) == (following is TEXT)
-    assert COMPARED in [*read_findings(leader.book.queries, "web"), *rejected.split("; ")]
-
-
-@pytest.mark.parametrize("version", [11, 12])
-@looped
-async def test_the_findings_outlast_a_change_of_leader_during_the_gate(version):
-    leader = Leader([ONE], TWO, gate="evaluate", version=version)
+async def test_the_findings_outlast_a_change_of_leader_during_the_gate():
+    leader = Leader([ONE], TWO, gate="evaluate")
     book = leader.book
     async with leader.leading():
         await until(leader.gates)
-    if version == 12:
-        assert COMPARED in read_findings(book.queries, "web")
-        leader.following = REFUSED  # Nobody asks it again.
+    assert COMPARED in read_findings(book.queries, "web")
+    leader.following = REFUSED  # Nobody asks it again.
     book.ledger.database.execute("UPDATE run SET state = 'SUCCEEDED' WHERE workflow = 'evaluate'")
     async with leader.leading():
         await until(lambda: not list_preflights(book.queries))

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from grampus.ledger.commands import RaiseVersion, encode_command
+from grampus.ledger.commands import encode_command
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -27,7 +27,7 @@ ITEMS = (
 def test_a_quiet_copy_calls_no_heartbeat(tmp_path: Path, quiet: bool) -> None:
     path = tmp_path / "ledger.db"
     ledger = Ledger(path)
-    commands: list[Any] = [RaiseVersion(0, 4), AddVaultKey(1, "k", "root", b"", "")]
+    commands: list[Any] = [AddVaultKey(1, "k", "root", b"", "")]
     commands += [
         PutItem(2, name, scope, kind, {}, "k", b"", None, "ann") for name, scope, kind in ITEMS
     ]

@@ -2,13 +2,10 @@
 
 from contextlib import closing
 
-import pytest
-
 from grampus.domain.cluster.member import Member
 from grampus.domain.workflow import Schedule
 from grampus.ledger.access.commands import AddPerson
 from grampus.ledger.access.queries import read_table
-from grampus.ledger.apply_versions import ACCESS_VERSION
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.restores.queries import list_held
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -32,11 +29,10 @@ def test_a_cluster_with_peers_needs_no_tokens(tmp_path):
     assert ("usual commands" in text, "ca.pem" in text, "--join" in text) == (True, True, False)
 
 
-@pytest.mark.parametrize("version", range(1, 15))
-def test_a_snapshot_of_any_version_is_listed_and_held(tmp_path, version):
-    book, path = Book(version=version, schedule=Schedule(every=60_000)), tmp_path / "ledger.db"
+def test_a_snapshot_of_the_previous_release_is_listed_and_held(tmp_path):
+    book, path = Book(version=14, schedule=Schedule(every=60_000)), tmp_path / "ledger.db"
     book.submit("r")
-    users = ["anna"] if version >= ACCESS_VERSION else []
+    users = ["anna"]
     for name in users:
         book.do(AddPerson(1, name))
     book.ledger.database.copy_to(path)

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from grampus.domain.run import AttemptState
-from grampus.ledger.commands import RaiseVersion, encode_command
+from grampus.ledger.commands import encode_command
 from grampus.ledger.datasets.commands import DeleteDataset
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.notes.commands import ANY, ChangeNotes, NoteEdit, SaveNote
@@ -30,7 +30,6 @@ class Server:
         self.blobs = LocalBlobStore(folder / "blobs")
         self.reads = RunReaders(folder / "ledger.db")
         self.time, self.index, self.revision = 10**12, 0, 0
-        self.do(RaiseVersion(0, 8))
 
     def now(self):
         return self.time

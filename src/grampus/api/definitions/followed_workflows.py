@@ -28,8 +28,7 @@ async def with_followed_zones(
         if schedule.tz:
             return schedule
         tz = await _zone_of(backend, schedule.after[0], beside or {})
-        inherits = schedule.per is None
-        return replace(schedule, tz=tz, inherits_tz=inherits)
+        return replace(schedule, tz=tz, inherits_tz=schedule.per is None)
 
     if all(schedule.tz for schedule in schedules_of(workflow).values()):
         return workflow

@@ -12,10 +12,7 @@ from grampus.domain.workflow import Notebook, Task, Workflow
 def with_notebook_folders(workflow: Workflow) -> Workflow:
     """Returns the workflow with `folder: read` in the notebook tasks that do not say where they
     start. Stored definitions have no `folder`, and start where they always did."""
-    tasks = tuple(map(_with_folder, workflow.tasks))
-    if tasks == workflow.tasks:
-        return workflow
-    return replace(workflow, tasks=tasks)
+    return replace(workflow, tasks=tuple(map(_with_folder, workflow.tasks)))
 
 
 def _with_folder(task: Task) -> Task:

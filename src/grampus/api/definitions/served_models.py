@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from grampus.api.backend import Backend
-from grampus.domain.model import NEW_FORMATS, read_manifest
+from grampus.domain.model import FOLDER_FORMATS, read_manifest
 from grampus.domain.model_obstacles import find_obstacle
 from grampus.domain.workflow import Serve, Workflow
 from grampus.errors import InvalidInput, Problem
@@ -18,7 +18,7 @@ async def check_served_model(backend: Backend, workflow: Workflow) -> None:
         else:
             model = await backend.reads.query(read_model, action.model)
             found = None if model is None else model.newest
-        if found is None or found.format not in NEW_FORMATS:
+        if found is None or found.format not in FOLDER_FORMATS:
             continue
         content = b"".join([piece async for piece in backend.blobs.open(found.manifest)])
         if obstacle := find_obstacle(read_manifest(content)):

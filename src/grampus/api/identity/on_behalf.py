@@ -172,8 +172,6 @@ class _Request:
         self._has_acted = self._has_acted or not self._is_read
         if self.has_ended or (commands is None and not signs_keys(self.caller)):
             return await propose(encoded)
-        if not await self._parts.directory.is_supported():
-            return await propose(encoded)
         answers: list[object] = [None] * len(encoded)
         todo = list(range(len(encoded)))
         tried = await self._run_of_trial()

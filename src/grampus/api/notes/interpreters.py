@@ -172,7 +172,7 @@ async def _preferred_workers(
         return min(idlest, key=lambda worker: counts[worker]), ""
     if best is None:
         return "", ""
-    return ("", best.worker) if not best.has_own_files else (best.worker, "")
+    return (best.worker, "") if best.has_own_files else ("", best.worker)
 
 
 async def _publish_workflow(backend: Backend, group: str) -> None:

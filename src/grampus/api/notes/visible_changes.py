@@ -23,7 +23,7 @@ from grampus.ledger.notes.rights_queries import find_project, find_strangers, fo
 from grampus.ledger.notes.sync_queries import folder_changes
 
 
-async def visible_changes(notes: NoteAccess, folder: str, cursor: str) -> FolderChanges | None:
+async def visible_changes(notes: NoteAccess, folder: str, cursor: str) -> FolderChanges:
     """Like `folder_changes`. Raises NotFound, and Forbidden for a task that would get files of
     people who are not its authors."""
     backend, caller = notes.backend, notes.caller
@@ -40,8 +40,6 @@ async def visible_changes(notes: NoteAccess, folder: str, cursor: str) -> Folder
     sight = notes.rights, is_of_task, project, 0 if project is None else notes.table.revision
     sees_as = content_hash(msgspec.json.encode(sight))[:12]
     found = await backend.reads.query(folder_changes, folder, cursor, history, sees_as != seen_as)
-    if found is None:
-        return None
     sees = _sight(notes, folder, caller.note if is_of_task else None)
     found = replace(
         found,

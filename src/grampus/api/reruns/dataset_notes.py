@@ -154,8 +154,7 @@ def backfill_notes(
 ) -> list[str]:
     """`workflow` will run for each of `ticks`."""
     db, whole = queries.database, _built_on_whole(written)
-    known = written
-    empty = {name for name in known if not latest_key(db, name, "").version}
+    empty = {name for name in written if not latest_key(db, name, "").version}
     return _notes_on_backfill(queries, workflow, ticks, whole) + _notes_on_others(written, empty)
 
 

@@ -18,7 +18,7 @@ from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.recording import record
-from grampus.api.requests.version_support import explain_mismatch, require_version
+from grampus.api.requests.version_support import require_version
 from grampus.api.responses import respond
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.schemas.base import time_text
@@ -61,7 +61,6 @@ from grampus.errors import (
     NotFound,
     Problem,
     Refused,
-    VersionMismatch,
 )
 from grampus.ledger.apply_versions import CHOICE_VERSION
 from grampus.ledger.vault.commands import DeleteItem, RecordKeyBackup, VaultCommand
@@ -166,24 +165,18 @@ async def _find(backend: Backend, visible: Visible, section: str, name: str) -> 
     return found
 
 
-async def _unwrap(backend: Backend, answer: Awaitable[object]) -> Any:
+async def _unwrap(answer: Awaitable[object]) -> Any:
     """Returns the answer to a command of the vault. Raises HttpProblem if a condition does not
-    hold, and VersionMismatch with the servers to upgrade."""
+    hold."""
     try:
         return unwrap_answer([await answer])
     except ConditionFailed as error:
         raise HttpProblem("precondition-failed", str(error)) from error
-    except VersionMismatch as error:
-        raise await explain_mismatch(backend, error, _newer) from error
 
 
 async def _propose(backend: Backend, command: VaultCommand) -> object:
     (answer,) = await backend.propose(command)
     return answer
-
-
-def _newer(version: int) -> str:
-    return "this connection (its kind, its hosts or a name in an address) needs a newer version"
 
 
 @router.get(
@@ -227,7 +220,7 @@ async def put_secret(
     stored = backend.vault.put_secret(
         name, asked.value, scope=workflows, if_stamp=asked.if_revision, by=author
     )
-    created = await _unwrap(backend, stored)
+    created = await _unwrap(stored)
     return SecretSaved(name=name, workflows=workflows or "*", created=created)
 
 
@@ -263,7 +256,7 @@ async def delete_item(
             if each.scope == scope:
                 backend.vault.check_lost(each.key)
     command = DeleteItem(backend.clock.now(), name, scope, if_revision, author)
-    await _unwrap(backend, _propose(backend, command))
+    await _unwrap(_propose(backend, command))
     return Response(status_code=204)
 
 
@@ -316,7 +309,7 @@ async def put_connection(
     stored = backend.vault.put_connection(
         name, kind, asked.fields, scope=workflows, if_stamp=asked.if_revision, by=author
     )
-    created = await _unwrap(backend, stored)
+    created = await _unwrap(stored)
     return SecretSaved(name=name, workflows=workflows or "*", created=created)
 
 
@@ -357,7 +350,7 @@ async def allow_secret(
     source = _choose_source(asked, stored)
     # The source is changed last, so after a failure, everybody still has the value.
     for pattern in sorted(patterns, key=lambda each: each == source.scope):
-        await _unwrap(backend, backend.vault.copy(name, source.scope, pattern, author))
+        await _unwrap(backend.vault.copy(name, source.scope, pattern, author))
     if source.scope not in patterns:
         await delete_item(backend, name, source.scope, source.stamp, False, author)
 
@@ -408,7 +401,7 @@ async def get_backup_key(backend: TheBackend) -> Response:
 async def record_backup_key(backend: TheBackend, author: TheAuthor) -> None:
     if ids := backend.vault.key_ids():
         command = RecordKeyBackup(backend.clock.now(), tuple(ids), author)
-        await _unwrap(backend, _propose(backend, command))
+        await _unwrap(_propose(backend, command))
 
 
 @router.post(

@@ -6,7 +6,6 @@ import os
 import shlex
 import stat
 import sys
-import time
 from pathlib import Path
 
 from grampus.cli.output import note
@@ -16,7 +15,6 @@ from grampus.cli.setup.unit import Service, option_value
 from grampus.cluster import join_token
 from grampus.config import Listen, load_config, read_listen
 from grampus.errors import Refused, UsageError
-from grampus.ledger.apply_versions import ELASTIC_VERSION
 from grampus.rpc.certificates import authority_hash, first_certificate
 from grampus.rpc.tls_folder import TlsFolder
 from grampus.sdk.client import Client
@@ -75,10 +73,6 @@ def invite_others(machine: Machine, service: Service, node: NodeFile) -> None:
     ends up in a log that everyone can read."""
     flags = {"server": node.url, "ca": node.ca or None, "data": service.data}
     with Client(token=node.token, timeout=_TIMEOUT_S, config=load_config(flags, {})) as client:
-        # A new cluster takes a moment to reach the version that has reusable tokens.
-        end = time.monotonic() + _TIMEOUT_S
-        while client.cluster().apply_version < ELASTIC_VERSION and time.monotonic() < end:
-            time.sleep(0.2)
         tokens = (
             f"second server  {client.join_token().token}\n"
             f"third server   {client.join_token().token}\n"

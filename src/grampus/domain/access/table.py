@@ -10,8 +10,6 @@ from grampus.domain.access.roles import ADMIN, EVERYTHING, Grant, narrow
 
 
 class AccessTable(Struct, frozen=True, kw_only=True):
-    #: False while the apply version of the ledger has no users.
-    is_supported: bool = False
     #: The revision of the last change of anything in this table.
     revision: int = 0
     #: True once a user was added or a group has got a role. It never becomes False again.

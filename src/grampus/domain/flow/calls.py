@@ -70,7 +70,7 @@ class NewCall(Struct, frozen=True, array_like=True):
     inputs: Annotated[tuple[Count, ...], Meta(max_length=MAX_INPUTS)] = ()
     #: The duration of a timer, in ms.
     delay: Annotated[int, Meta(ge=0, le=MAX_DELAY_MS)] = 0
-    #: Which arguments the function uses afterward. Servers before apply version 10 ignore it.
+    #: Which arguments the function uses afterward.
     later_uses: Annotated[bytes, Meta(max_length=MAX_ENCODED_BYTES)] = b""
     #: The first argument as JSON, if it names the call's partitions.
     item: Annotated[bytes, Meta(max_length=MAX_CALL_ITEM_BYTES)] = b""

@@ -82,8 +82,7 @@ def is_expression(task: Task) -> bool:
 
 
 def match_tasks(before: Sequence[Task], tasks: Sequence[Task], rules: FlowRules) -> Matches:
-    """`rules` belong to `tasks`. Identical calls match in order, each once. `sees_shifts` is False
-    before apply version 12."""
+    """`rules` belong to `tasks`. Identical calls match in order, each once."""
     by_name = {task.name: index for index, task in enumerate(before)}
     calls = [_call_of(task, {}) for task in before]
     unused = _Unused(before, calls, {task.name for task in tasks})

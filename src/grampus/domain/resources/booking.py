@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from grampus.domain.workflow import Resources, Task
 
-#: The apply version that has booked tasks.
-BOOKING_VERSION = 8
 #: `Resources.gpu` of one whole device, and of the smallest share.
 WHOLE_GPU, MIN_GPU_SHARE = 1_000, 50
 #: Loads that differ by at most so many percentage points count as equal.

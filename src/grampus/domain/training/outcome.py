@@ -20,7 +20,7 @@ Cause = Literal["", "asked", "worker", "memory", "gpu", "stall"]
 
 #: Maximum number of metrics, and of params, in a summary.
 MAX_SUMMARY_NAMES = 50
-#: The same for a job or a task with `mlflow`, from apply version 10, and the maximum size of the
+#: The same for a job or a task with `mlflow`, and the maximum size of the
 #: names and texts of each kind in bytes. Any `MAX_SUMMARY_NAMES` of them fit into that.
 MAX_JOB_NAMES, MAX_METRIC_BYTES, MAX_PARAM_BYTES = 500, 24_000, 64_000
 #: Maximum lengths in characters.

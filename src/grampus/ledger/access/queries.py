@@ -56,7 +56,6 @@ def read_table(queries: RunQueries) -> AccessTable:
         has_holds = queries.has_version(HELD_USER_VERSION)
         held = db.query("SELECT name FROM held_user") if has_holds else []
         return AccessTable(
-            is_supported=True,
             revision=0 if revision is None else revision[0],
             has_users=rows.has_users(db),
             node_token=rows.node_token_number(db),

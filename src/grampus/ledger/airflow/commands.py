@@ -26,7 +26,7 @@ class DeclareEnding(
 class HandOverTry(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="hand-over-try"
 ):
-    """Records how a try continues after its live attempt. It belongs to apply version 11."""
+    """Records how a try continues after its live attempt."""
 
     at: int
     run: str

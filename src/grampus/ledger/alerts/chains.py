@@ -1,4 +1,4 @@
-"""Tracks which runs exist because of alerts, since apply version 8. `loops` uses that to end loops.
+"""Tracks which runs exist because of alerts. `loops` uses that to end loops.
 
 A chain names the workflows of the alerts that have led to something, oldest first, with commas. A
 run that an alert starts has a chain, and passes it on: to its sub-runs, to the workflows that

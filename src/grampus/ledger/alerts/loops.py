@@ -1,6 +1,6 @@
 """Decides which alerts start no workflow, because they would go on starting each other.
 
-Since apply version 8, such an alert is recorded in a notification with the final state `stopped`.
+Such an alert is recorded in a notification with the final state `stopped`.
 """
 
 from __future__ import annotations

@@ -88,9 +88,8 @@ def send_test(tx: RunTransaction, command: SendTest) -> int | Refusal:
 
 
 def _count_open(tx: RunTransaction, channel: str) -> int:
-    whole = "partial = 0"
     count: int = tx.db.value(
-        f"SELECT count(*) FROM notification WHERE channel = ? AND ended IS NULL AND {whole}",
+        "SELECT count(*) FROM notification WHERE channel = ? AND ended IS NULL AND partial = 0",
         (channel,),
     )
     return count
@@ -268,7 +267,7 @@ def _tell_others(tx: RunTransaction, command: EndTry, channel: str) -> None:
 
 
 def _find_others(tx: RunTransaction, notification: int, channel: str) -> list[str]:
-    """Returns the channels of all rules except this one. Since apply version 6 they include the
+    """Returns the channels of all rules except this one. They include the
     channels in `notify` of some workflows: those that this message and the newest messages of the
     other channels are about. So the definitions of workflows without alerts are not read."""
     rules = tx.db.query("SELECT DISTINCT channel FROM alert_rule ORDER BY channel")

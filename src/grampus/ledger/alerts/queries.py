@@ -1,5 +1,4 @@
-"""Queries about alerts, for `RunReaders.query`. They return nothing before the ledger has apply
-version 4."""
+"""Queries about alerts, for `RunReaders.query`."""
 
 from __future__ import annotations
 
@@ -10,7 +9,6 @@ from msgspec.structs import replace
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.ledger.alerts.commands import RUN_CHANNEL, Part
-from grampus.ledger.alerts.rules import label_columns
 from grampus.ledger.alerts.subjects import INCIDENT, RUN_SUBJECTS, SERVICE
 from grampus.ledger.alerts.titles import (
     MAX_READ_FOR_TITLE,
@@ -68,9 +66,9 @@ GROUP BY n.id, a.workflow, a.event ORDER BY n.id
 
 
 def list_rules(queries: RunQueries) -> list[RuleView]:
-    labels = label_columns()
     rows = queries.database.query(
-        f"SELECT id, events, scope, channel, author, created, {labels} FROM alert_rule ORDER BY id"
+        "SELECT id, events, scope, channel, author, created, tags, owners"
+        " FROM alert_rule ORDER BY id"
     )
     return [
         RuleView(*(id, tuple(events.split(",")), *rest, split_labels(tags), split_labels(owners)))
@@ -89,13 +87,12 @@ def list_mutes(queries: RunQueries, now: int) -> list[MuteView]:
 def list_waiting(queries: RunQueries) -> tuple[list[WaitingChannel], list[NotificationView]]:
     """Returns the channels with waiting alerts, and all notifications that have not ended."""
     db = queries.database
-    whole = "partial = 0"
     with db.transaction():
         channels = db.query(
             "SELECT c.name, (SELECT max(revision) FROM alert WHERE channel = c.name"
             " AND notification IS NULL) + c.omitted, c.opened, c.streak,"
             " (SELECT count(*) FROM notification WHERE channel = c.name AND ended IS NULL"
-            f" AND {whole})"
+            " AND partial = 0)"
             " FROM alert_channel c WHERE c.waiting > 0 ORDER BY c.name"
         )
         open = db.query(
@@ -161,10 +158,9 @@ def list_notifications(
 def _read_title(queries: RunQueries, view: NotificationView) -> str:
     if view.alerts <= MAX_READ_FOR_TITLE:
         return title_of(view, _read_alerts(queries, view.id, MAX_READ_FOR_TITLE))
-    subject = "subject"
     rows = queries.database.query(
         "SELECT event, workflow, count(*), max(revision), iif(min(run) = max(run), min(run), ''),"
-        f" min({subject} IN (?, ?)) FROM alert WHERE notification = ? GROUP BY event, workflow"
+        " min(subject IN (?, ?)) FROM alert WHERE notification = ? GROUP BY event, workflow"
         " ORDER BY min(revision)",
         (*RUN_SUBJECTS, view.id),
     )

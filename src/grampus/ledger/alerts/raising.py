@@ -13,7 +13,6 @@ from grampus.ledger.alerts import loops
 from grampus.ledger.alerts.chains import chain_of_alert, is_started_by_alert
 from grampus.ledger.alerts.commands import RUN_CHANNEL, RuleEvent
 from grampus.ledger.alerts.events import AlertRaised
-from grampus.ledger.alerts.rules import label_columns
 from grampus.ledger.labels.rows import read_labels, split_labels
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph
@@ -58,11 +57,8 @@ def find_channels(
     the workflow counts, so a change of its `notify` also holds for runs that began before it.
 
     Rules do not apply to the end of a run that belongs to a task of another run: that task passes
-    on the outcome, and the rules apply to the other run. Before apply version 8, the channels that
-    start runs are left out here for a run that an alert has started; since then `write_alert`
-    records that."""
-    labels = label_columns()
-    rules = tx.db.query(f"SELECT events, scope, channel, {labels} FROM alert_rule ORDER BY id")
+    on the outcome, and the rules apply to the other run."""
+    rules = tx.db.query("SELECT events, scope, channel, tags, owners FROM alert_rule ORDER BY id")
     if rules and kind in _ENDS and _is_sub_run(tx, run):
         rules = []
     found = {
@@ -120,8 +116,8 @@ def write_alert(
     subject: str = "",
     chain: str = "",
 ) -> None:
-    """Writes one alert. If too many are waiting already, it is only counted. Before apply version
-    6, `subject` is not stored. `chain` is for an alert that reports no run, see `chains`."""
+    """Writes one alert. If too many are waiting already, it is only counted.
+    `chain` is for an alert that reports no run, see `chains`."""
     stop = ""
     chain = chain or chain_of_alert(tx.db, run, subject)
     if channel.startswith(RUN_CHANNEL):

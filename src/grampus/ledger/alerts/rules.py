@@ -26,16 +26,11 @@ def add_labeled_rule(tx: RunTransaction, command: AddLabeledAlertRule) -> int | 
     return _add(tx, command.rule, join_labels(command.tags), join_labels(command.owners))
 
 
-def label_columns() -> str:
-    """Returns the SQL for the tags and owners of a rule, also for a ledger without them."""
-    return "tags, owners"
-
-
 def _add(tx: RunTransaction, command: AddAlertRule, tags: str, owners: str) -> int | Refusal:
     events = ",".join(sorted(set(command.events)))
     known: int | None = tx.db.value(
         "SELECT id FROM alert_rule WHERE events = ? AND scope = ? AND channel = ?"
-        f" AND ({label_columns()}) = (?, ?)",
+        " AND (tags, owners) = (?, ?)",
         (events, command.scope, command.channel, tags, owners),
     )
     if known is not None:

@@ -103,7 +103,7 @@ def raise_alerts(tx: RunTransaction, events: Sequence[object]) -> None:
             _REPORTS[kind](tx, event)
 
 
-#: Events that raise alerts since apply version 6.
+#: Events that raise alerts.
 _REPORTS: dict[type[Any], Callable[[RunTransaction, Any], None]] = {
     EndpointChanged: report_answer,
     ServiceChanged: report_change,
@@ -236,10 +236,8 @@ def _report_recovery(tx: RunTransaction, event: RunFinished, run: _Run) -> list[
     """Ends a reported failure, unless the workflow is still failing. Returns the channels."""
     if run.failing_since is None:
         return []
-    is_over = not run.subject
     newest = read_recorded(tx.db, run.name)
-    is_over = newest is not None and not newest.has_failed and (is_over or newest.run == event.run)
-    if not is_over:
+    if newest is None or newest.has_failed or (run.subject and newest.run != event.run):
         return []
     tx.db.execute("DELETE FROM failing WHERE workflow = ?", (run.name,))
     # Rules leave out the runs that belong to something else, but this is about the workflow.

@@ -1,4 +1,4 @@
-"""Raises alerts about services, since apply version 6.
+"""Raises alerts about services.
 
 A service has failed when one of its replicas has crashed three times in a row. It stays in the
 table `failing` until at least one replica answers and none crashes repeatedly. If it crashes again

@@ -1,5 +1,5 @@
 """Reports runs that could not be created because the params from their schedule or event are
-invalid, since apply version 6. The sender of the event only learned that the event was received.
+invalid. The sender of the event only learned that the event was received.
 
 Such an alert about an event starts no run. Otherwise a run that publishes invalid events would be
 started again by each of them.

@@ -1,4 +1,4 @@
-"""The commands and the event of assets, since apply version 11."""
+"""The commands and the event of assets."""
 
 from __future__ import annotations
 

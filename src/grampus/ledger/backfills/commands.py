@@ -37,11 +37,11 @@ class StartBackfill(
 
 
 class StartReverseBackfill(StartBackfill, frozen=True, tag="start-reverse-backfill"):
-    """Starts a backfill that takes its ticks from `last` to `first`, since apply version 8."""
+    """Starts a backfill that takes its ticks from `last` to `first`."""
 
 
 class StartRepair(StartBackfill, frozen=True, tag="start-repair"):
-    """Starts a backfill that reruns a part of each tick's run, since apply version 10."""
+    """Starts a backfill that reruns a part of each tick's run."""
 
     #: Separated by commas.
     tasks: str

@@ -1,5 +1,4 @@
-"""Queries about backfills, for `RunReaders.query`. They return nothing before the ledger has apply
-version 5."""
+"""Queries about backfills, for `RunReaders.query`."""
 
 from __future__ import annotations
 
@@ -183,10 +182,9 @@ def _view(queries: RunQueries, row: tuple[Any, ...]) -> BackfillView:
     values = dict(zip(_COLUMNS.split(", "), row, strict=True))
     by, failures = values.pop("changed_by"), values.pop("failures")
     values["params"] = msgspec.json.decode(values["params"])
-    sql = "SELECT reverse FROM backfill WHERE id = ?"
-    values["reverse"] = bool(queries.database.value(sql, (values["id"],)))
-    sql = "SELECT tasks, without_run, dependents, cause FROM backfill WHERE id = ?"
-    tasks, without_run, dependents, cause = queries.database.one(sql, (values["id"],))
+    sql = "SELECT reverse, tasks, without_run, dependents, cause FROM backfill WHERE id = ?"
+    reverse, tasks, without_run, dependents, cause = queries.database.one(sql, (values["id"],))
+    values["reverse"] = bool(reverse)
     values.update(tasks=tasks, without_run=without_run, dependents=bool(dependents), cause=cause)
     view = BackfillView(**values, reason="", tz=_time_zone(queries, values))
     reason, tick = "", view.next_tick if view.again is None else view.again

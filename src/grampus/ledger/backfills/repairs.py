@@ -61,7 +61,7 @@ _NO_RUN = "there is no run to reuse results from"
 #: In place of the tasks of a listed tick: a follower that has never had a run for it.
 NEW_RUN = "+new"
 #: Before the backfill that a listed tick needs: that one may change the tick's partitions. If it
-#: fails, the tick is left as it is. Since apply version 14.
+#: fails, the tick is left as it is.
 MAY_CHANGE = "?"
 
 

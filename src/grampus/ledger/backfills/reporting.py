@@ -1,4 +1,4 @@
-"""Raises the alert of a backfill, since apply version 6. There is one alert for all of its runs,
+"""Raises the alert of a backfill. There is one alert for all of its runs,
 which raise none themselves."""
 
 from __future__ import annotations

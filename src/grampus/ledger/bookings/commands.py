@@ -1,4 +1,4 @@
-"""Commands for attempts with booked resources. They belong to apply version 8."""
+"""Commands for attempts with booked resources."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Commands about the bucket. They belong to apply version 9, unless they say otherwise."""
+"""Commands about the bucket."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class RecordObject(_Command, frozen=True, tag="record-object"):
 
 class RecordUpload(_Command, frozen=True, tag="record-upload"):
     """Like RecordObject, on a worker's word. So the object is unverified, and the command is
-    refused if the blob has another one. Since version 10."""
+    refused if the blob has another one."""
 
     generation: int
     hash: str
@@ -86,7 +86,7 @@ class ReportBucket(_Command, frozen=True, tag="report-bucket"):
 
 class ReportDetour(_Command, frozen=True, tag="report-detour"):
     """Records why a worker can't use the bucket directly, or with an empty `problem` that it can
-    again. Since version 10."""
+    again."""
 
     worker: str
     problem: str

@@ -1,4 +1,4 @@
-"""Finds the cached results for a key. Only for ledgers of apply version 9 or later."""
+"""Finds the cached results for a key."""
 
 from __future__ import annotations
 

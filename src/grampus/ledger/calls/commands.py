@@ -21,7 +21,7 @@ class AddCalls(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
 class ParkDriver(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="park-driver"
 ):
-    """Offers the place of a waiting driver. It belongs to apply version 10."""
+    """Offers the place of a waiting driver."""
 
     at: int
     run: str
@@ -35,7 +35,7 @@ class ParkDriver(
 
 
 class EndTimers(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="end-timers"):
-    """Ends the due timers of some suspended runs. It belongs to apply version 10."""
+    """Ends the due timers of some suspended runs."""
 
     at: int
 

@@ -94,7 +94,6 @@ def read_page(
                 (run, calls, MAX_BATCH),
             )
         ended = _read_outcomes(queries, run, outcomes)
-        resumes_at = None
         resumes_at = db.value("SELECT resumes_at FROM parked_driver WHERE run = ?", (run,))
     if cancelled is not None and 0 <= cancelled - outcomes <= len(ended):
         notice = CallOutcome(CANCELLATION, TaskState.CANCELLED, reason=reason)

@@ -1,4 +1,4 @@
-"""Commands that change datasets. They belong to apply version 11, unless they name another.
+"""Commands that change datasets.
 
 `sender` is the run whose task has sent the request, or "". If that run belongs to a trial, the
 command applies to the trial's private versions.
@@ -110,7 +110,7 @@ class StoreRecords(
 class ExpireTurns(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="expire-turns"
 ):
-    """Ends the turns that have held up other runs for too long. Needs apply version 12."""
+    """Ends the turns that have held up other runs for too long."""
 
     at: int
 
@@ -119,7 +119,7 @@ class ExpireEarly(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="expire-early"
 ):
     """Deletes the versions of a dataset that are only kept for going back, and the drafts of its
-    failed runs, because a server's disk is almost full. Needs apply version 12."""
+    failed runs, because a server's disk is almost full."""
 
     at: int
     name: str
@@ -136,7 +136,7 @@ class Reversal(Struct, frozen=True, array_like=True, forbid_unknown_fields=True)
 class UndoWrites(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="undo-writes"
 ):
-    """Takes back all datasets that `run` has written, or none. Needs apply version 13."""
+    """Takes back all datasets that `run` has written, or none."""
 
     at: int
     run: str
@@ -151,7 +151,7 @@ class StagePartitions(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="stage-partitions"
 ):
     """Adds a piece from `in_pieces` to the changes of a commit, which has to follow within an
-    hour. This and the following commands need apply version 13."""
+    hour."""
 
     at: int
     name: str

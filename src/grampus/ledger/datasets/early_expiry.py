@@ -46,7 +46,7 @@ def _has_old_blob(db: Database, name: str, version: int) -> bool:
 
 
 def _has_failed_draft(db: Database, name: str) -> bool:
-    queries = [_HAS_FAILED_DRAFT, *([_HAS_FAILED_PARTITION])]
+    queries = (_HAS_FAILED_DRAFT, _HAS_FAILED_PARTITION)
     return any(db.one(sql, (name,)) for sql in queries)
 
 

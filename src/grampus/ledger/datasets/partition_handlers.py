@@ -1,4 +1,4 @@
-"""Handlers for the commands of partitioned datasets. They need apply version 13."""
+"""Handlers for the commands of partitioned datasets."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Queries about datasets, for `RunReaders.query`. They find nothing before apply version 11.
+"""Queries about datasets, for `RunReaders.query`.
 
 `sender` is a run, or "". The query sees what it sees: a trial's versions, or drafts.
 """

@@ -1,4 +1,4 @@
-"""Takes several datasets back in one transaction. Needs apply version 13."""
+"""Takes several datasets back in one transaction."""
 
 from __future__ import annotations
 

@@ -45,8 +45,7 @@ def find_cycle(
     """Returns the description of a cycle that ends at a dataset of `waiter`, or "". `awaited` has
     the runs for which tasks are waiting, including that one."""
     with queries.database.transaction():
-        sql = "SELECT 1 FROM dataset_writer"
-        sql += " UNION ALL SELECT 1 FROM dataset_hold"
+        sql = "SELECT 1 FROM dataset_writer UNION ALL SELECT 1 FROM dataset_hold"
         if not queries.database.one(f"{sql} LIMIT 1") and not has_claims(queries.database):
             return ""
         paths = {waiter: f"{waiter.run}/{waiter.task}"}

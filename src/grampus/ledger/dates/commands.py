@@ -1,4 +1,4 @@
-"""Commands about dates. They belong to apply version 12."""
+"""Commands about dates."""
 
 from __future__ import annotations
 

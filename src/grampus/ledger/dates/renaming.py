@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import name_range
-from grampus.ledger.apply_versions import DATE_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dates.moved_rows import hand_over_pins, move_dates
 from grampus.ledger.dates.pruning import count_dates, pruned_by, set_note
@@ -36,7 +35,7 @@ LEFT JOIN source_member m ON m.workflow = w.name WHERE w.name = ?
 def find_old_name(tx: RunTransaction, command: object) -> str:
     """Returns its `renamed_from`, or "". That counts only once, so it can stay in the file when
     the old name is used again."""
-    if not isinstance(command, ApplyWorkflow2) or not DATE_VERSION <= command.needs <= tx.version:
+    if not isinstance(command, ApplyWorkflow2) or command.needs > tx.version:
         return ""
     content, new = unpack_definition(command.packed), command.name
     if b'"renamed_from"' not in content:

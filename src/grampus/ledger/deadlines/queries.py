@@ -1,5 +1,4 @@
-"""Queries about deadlines, for `RunReaders.query`. They return nothing before the ledger has apply
-version 4."""
+"""Queries about deadlines, for `RunReaders.query`."""
 
 from __future__ import annotations
 

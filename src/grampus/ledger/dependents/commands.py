@@ -20,7 +20,7 @@ class DependentTick(Struct, frozen=True, array_like=True, forbid_unknown_fields=
     tick: int
     #: "" if it has no run, or if the backfill takes whichever is the newest.
     run: str
-    #: Separated by commas. Since apply version 11, "" and `NEW_RUN` run the whole workflow.
+    #: Separated by commas. "" and `NEW_RUN` run the whole workflow.
     tasks: str
     #: The backfills and ticks that have to succeed first. "" stands for the cause.
     needs: tuple[tuple[str, int], ...]
@@ -42,7 +42,7 @@ class WithDependents(
 class RepairOutdated(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="repair-outdated"
 ):
-    """Starts all these backfills or none, since apply version 11. The first one is the cause of the
+    """Starts all these backfills or none. The first one is the cause of the
     others. Answer: as for its `StartRepair`."""
 
     at: int

@@ -44,14 +44,13 @@ class Deployment(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     by: str = ""
     #: As in `Caller`: reserved patterns that the caller cannot reach in spite of `patterns`.
     barred: tuple[str, ...] = ()
-    #: The ancestors of the commit, as far as the client knows them. Unset below ANCESTRY_VERSION,
-    #: where servers cannot decode it, and if the client has sent none.
+    #: The ancestors of the commit, as far as the client knows them. Unset if it has sent none.
     ancestors: tuple[str, ...] | UnsetType = UNSET
-    #: True for a project in format 2. Otherwise unset, as it must be below ANCESTRY_VERSION.
+    #: True if the bundles hold a whole project.
     is_whole: bool | UnsetType = UNSET
-    #: For a rollback, which needs SOURCE_HISTORY_VERSION: the version that each member brings back.
+    #: For a rollback: the version that each member brings back.
     restores: tuple[int, ...] | UnsetType = UNSET
-    #: By pool. Unset if none has a rate, as it must be below RATE_VERSION.
+    #: By pool. Unset if none has a rate.
     rates: dict[str, str] | UnsetType = UNSET
 
 

@@ -31,7 +31,7 @@ def _without_bundle(tx: RunTransaction, name: str, version: int) -> bytes:
 def _differs(tx: RunTransaction, name: str, before: int, version: int) -> bool:
     """Avoids decoding the two, unless a line in `requires` may have a hash of the files."""
     old, new = _without_bundle(tx, name, before), _without_bundle(tx, name, version)
-    if old == new or (b'"requires"' not in new):
+    if old == new or b'"requires"' not in new:
         return old != new
     return differs_beyond_files(tx.definition(name, before), tx.definition(name, version))
 

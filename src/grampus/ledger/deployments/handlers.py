@@ -69,9 +69,9 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
         return Outcome([], [], refusals)
     if not deployment.members:
         return Outcome([], [], ["a deployment needs at least one workflow or service"])
-    columns = "number, commit_id, committed_at"
-    columns += ", earlier"
-    row = db.one(f"SELECT {columns} FROM source WHERE name = ?", (source,))
+    row = db.one(
+        "SELECT number, commit_id, committed_at, earlier FROM source WHERE name = ?", (source,)
+    )
     last = guards.Deployed(*(row or ()))
     declared = {member.name for member in deployment.members}
     gone = [name for name in before if name not in declared]
@@ -112,7 +112,6 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
     )
     if has_changed:
         refusals += [*guards.check_order(deployment, last), *guards.check_age(deployment, last)]
-    if has_changed:
         _remember(tx, source, last, replaced, others, published)
     if has_changed or guards.is_newer(deployment, last):
         checkout = deployment.checkout
@@ -278,7 +277,7 @@ def _prune(
         elif is_service:
             handlers[DeleteService](tx, DeleteService(at, name, deployment.by))
             yield Changed("service", name, "pruned")
-        elif not isinstance(_delete(handlers, tx, at, name, deployment.source), Refusal):
+        elif not isinstance(pruning.prune(handlers, tx, at, name, deployment.source), Refusal):
             dates = pruning.count_dates(tx, name)
             note = (
                 dates and f"it gets its {dates} back if you deploy it again, or set `renamed_from`"
@@ -290,10 +289,6 @@ def _prune(
                 tx.db.execute("UPDATE source_member SET paused = 1 WHERE workflow = ?", (name,))
             set_end(tx, at, "workflow", name, Pause())  # It must not come back by itself.
             yield Changed("workflow", name, "paused", _why_not_pruned(tx, name))
-
-
-def _delete(handlers: Handlers, tx: RunTransaction, at: int, name: str, source: str) -> object:
-    return pruning.prune(handlers, tx, at, name, source)
 
 
 def _why_not_pruned(tx: RunTransaction, name: str) -> str:

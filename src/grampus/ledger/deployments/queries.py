@@ -36,10 +36,9 @@ class SourceView(Struct, frozen=True):
 
 def read_origins(queries: RunQueries, name: str, first: int, last: int) -> dict[int, OriginView]:
     """Returns the origins of these versions of a workflow, as far as they are known."""
-    marked = (
+    files_only = (
         "EXISTS (SELECT 1 FROM files_version WHERE workflow = o.workflow AND version = o.version)"
     )
-    files_only = marked
     rows = queries.database.query(
         "SELECT version, source, file, commit_id, branch, author, message, committed_at, dirty,"
         f" restored, {files_only} FROM version_origin o"
@@ -55,8 +54,10 @@ def read_origin(queries: RunQueries, name: str, version: int) -> OriginView | No
 
 def list_tried_without_origin(queries: RunQueries, run: str) -> list[tuple[str, int]]:
     """Returns the name and version of the definitions that a trial has brought along."""
-    used = "SELECT workflow, version FROM run WHERE id = ?1"
-    used += " UNION SELECT callee, callee_version FROM run_callee WHERE run = ?1"
+    used = (
+        "SELECT workflow, version FROM run WHERE id = ?1"
+        " UNION SELECT callee, callee_version FROM run_callee WHERE run = ?1"
+    )
     return queries.database.query(
         f"SELECT name, version FROM workflow_version v WHERE (name, version) IN ({used}) AND trial"
         " AND NOT EXISTS (SELECT 1 FROM version_origin o"
@@ -89,9 +90,8 @@ def source_of(queries: RunQueries, name: str) -> str:
 
 def version_before(queries: RunQueries, name: str, version: int) -> int | None:
     """Returns the newest version below `version` that is not a trial."""
-    published = " AND NOT trial"
     found: int | None = queries.database.value(
-        f"SELECT max(version) FROM workflow_version WHERE name = ? AND version < ?{published}",
+        "SELECT max(version) FROM workflow_version WHERE name = ? AND version < ? AND NOT trial",
         (name, version),
     )
     return found

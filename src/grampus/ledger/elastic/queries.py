@@ -1,4 +1,4 @@
-"""Queries about workers that come and go. Those that take a database need apply version 9."""
+"""Queries about workers that come and go."""
 
 from __future__ import annotations
 

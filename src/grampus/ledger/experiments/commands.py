@@ -1,4 +1,4 @@
-"""Commands about experiments. They belong to apply version 9. Blobs must be stored before."""
+"""Commands about experiments. Blobs must be stored before."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Queries about experiments, for `RunReaders.query`. Most need apply version 9."""
+"""Queries about experiments, for `RunReaders.query`."""
 
 from __future__ import annotations
 

@@ -1,5 +1,4 @@
-"""Queries about schedules that start after other workflows. They return nothing before the ledger
-has apply version 5."""
+"""Queries about schedules that start after other workflows."""
 
 from __future__ import annotations
 

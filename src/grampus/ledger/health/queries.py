@@ -65,8 +65,7 @@ def read_silenced(queries: RunQueries, now: int) -> list[str]:
 
 
 def read_silent_workers(queries: RunQueries) -> list[SilentWorker]:
-    may_leave = "draining"
-    may_leave += " OR name IN (SELECT name FROM ephemeral_worker)"
+    may_leave = "draining OR name IN (SELECT name FROM ephemeral_worker)"
     if is_cluster(queries):
         may_leave += " OR name NOT IN (SELECT name FROM worker_key)"
     rows = queries.database.query(

@@ -1,4 +1,4 @@
-"""Guards the keys that contain the addresses of endpoints, from apply version 3 on. Only `apply`
+"""Guards the keys that contain the addresses of endpoints. Only `apply`
 writes them: a user with write access could redirect the requests of other users.
 
 Puts and deletes below the two prefixes are refused. A delete of a wider range skips these keys. If

@@ -64,7 +64,6 @@ def read_lock(queries: KeyQueries, queue: bytes) -> LockView | None:
     if not rows:
         return None
     holder, *waiters = (_claim(queries, *row) for row in rows)
-    since = None
     since = db.value("SELECT since FROM lock_holder WHERE queue = ?", (queue,))
     name = queue.removeprefix(LOCKS).removesuffix(b"/").decode()
     return LockView(name, holder, since, queries.count(queue, end) - 1, tuple(waiters))

@@ -170,7 +170,7 @@ def worker_key(db: Database, name: str) -> str | None:
 
 
 def worker_group(db: Database, name: str) -> str:
-    """Returns the group that the worker's join token named, or "". It needs apply version 8."""
+    """Returns the group that the worker's join token named, or ""."""
     sql = "SELECT g.grp FROM worker_key k JOIN join_group g ON g.token = k.token WHERE k.name = ?"
     return str(db.value(sql, (name,)) or "")
 

@@ -1,5 +1,4 @@
-"""Keeps a lock from getting a second holder when somebody else changes its key, from apply version
-11 on.
+"""Keeps a lock from getting a second holder when somebody else changes its key.
 
 Such a change *breaks* the lock. The holder's session is revoked, so the leader confirms no further
 keep-alive, and ends the session when its time is up. Until then the holder may rely on the lock, so

@@ -153,11 +153,10 @@ class KeyQueries:
         return self._select_sessions("id > ? ORDER BY id LIMIT ?", after, limit)
 
     def _select_sessions(self, condition: str, *values: int) -> list[SessionInfo]:
-        version = self._version()
-        newer = "user, revoked"
-        newer += ", account" if version >= SHARE_VERSION else ", ''"
+        account = "account" if self._version() >= SHARE_VERSION else "''"
         rows = self._db.query(
-            f"SELECT id, name, ttl, opened, instance, {newer} FROM cluster_session"
+            f"SELECT id, name, ttl, opened, instance, user, revoked, {account}"
+            " FROM cluster_session"
             f" WHERE {condition}",
             values,
         )

@@ -1,4 +1,4 @@
-"""Keeps an `address` in the key of each replica of a service, from apply version 11 on.
+"""Keeps an `address` in the key of each replica of a service.
 
 Replicas listen on loopback, so the address is the service's URL at the gateway of a live server.
 When the key of that server disappears, the address changes to another one, and watches see that.

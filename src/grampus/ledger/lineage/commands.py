@@ -1,4 +1,4 @@
-"""Commands that record lineage. They belong to apply version 10."""
+"""Commands that record lineage."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Reads lineage. Before apply version 10 there is none."""
+"""Reads lineage."""
 
 from __future__ import annotations
 

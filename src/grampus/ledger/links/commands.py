@@ -1,4 +1,4 @@
-"""Commands about links. They belong to apply version 11."""
+"""Commands about links."""
 
 from __future__ import annotations
 

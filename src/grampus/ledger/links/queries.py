@@ -1,5 +1,6 @@
-"""Reads links and outdated ticks, for `RunReaders.query`. Nothing is outdated before apply version
-11. The effort grows with the number of outdated workflows, so usually it is one search."""
+"""Reads links and outdated ticks, for `RunReaders.query`.
+
+The effort grows with the number of outdated workflows, so usually it is one search."""
 
 from __future__ import annotations
 

@@ -47,7 +47,7 @@ class AddModelVersion(
 
 
 class AddVersionWithHoldout(AddModelVersion, frozen=True, tag="add-version-with-holdout"):
-    """Also makes the version wait for its score, unless it has one. Since apply version 12."""
+    """Also makes the version wait for its score, unless it has one."""
 
 
 class SetModelAlias(
@@ -67,7 +67,7 @@ class SetModelAlias(
 class RollBackModelAlias(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="roll-back-model-alias"
 ):
-    """Moves an alias back, and the services that follow it, without steps. Since apply version 8.
+    """Moves an alias back, and the services that follow it, without steps.
     Answer: the version that it named before, and the one that it names now."""
 
     at: int

@@ -55,7 +55,7 @@ def restore_counts_for(tx: RunTransaction, model: str, alias: str, text: str | N
 
 
 def explain_unfollowed(db: Database, reference: ModelReference, workflow: str) -> str:
-    """Returns why `workflow` may not follow the reference, or "". Needs apply version 8."""
+    """Returns why `workflow` may not follow the reference, or ""."""
     model, alias, number = reference
     columns = "SELECT version, author, counts_for FROM"
     if alias is not None:
@@ -79,5 +79,5 @@ def explain_unfollowed(db: Database, reference: ModelReference, workflow: str) -
 
 
 def find_unfollowed(tx: RunTransaction, reference: ModelReference, workflow: str) -> str:
-    """Like `explain_unfollowed`, for handlers of any apply version."""
+    """Like `explain_unfollowed`, for handlers."""
     return explain_unfollowed(tx.db, reference, workflow)

@@ -1,5 +1,4 @@
-"""Queries about models, for `RunReaders.query`. They return nothing before the ledger has apply
-version 4."""
+"""Queries about models, for `RunReaders.query`."""
 
 from __future__ import annotations
 
@@ -88,9 +87,8 @@ def read_model(queries: RunQueries, name: str) -> ModelView | None:
 def _model(queries: RunQueries, name: str, versions: int) -> ModelView:
     db = queries.database
     newest = db.one(f"{_VERSION} WHERE model = ? ORDER BY version DESC LIMIT 1", (name,))
-    rolled_back = "rolled_back"
     aliases = db.query(
-        f"SELECT alias, version, before, changed, author, {rolled_back} FROM model_alias"
+        "SELECT alias, version, before, changed, author, rolled_back FROM model_alias"
         " WHERE model = ? ORDER BY alias",
         (name,),
     )
@@ -144,8 +142,7 @@ def explain_rejection(queries: RunQueries, model: str, workflow: str = "") -> st
     reference = read_reference(model)
     if reference is None:
         return ""
-    is_checked = workflow
-    if is_checked and (why := explain_unfollowed(queries.database, reference, workflow)):
+    if workflow and (why := explain_unfollowed(queries.database, reference, workflow)):
         return why
     found = find_rejection(Definitions.of(queries), reference.model, reference.alias)
     return "" if found is None else describe_rejection(reference, found.version, found.text)

@@ -83,8 +83,7 @@ def list_rejections(ledger: Definitions) -> list[Rejection]:
         if new and new.alias and model_text(new) != model_text(ledger.serve(name, live)):
             text = f"{name} rejected {model_text(new)} ({reason})"
             found.append(Rejection(new.model, new.alias, new.version or 0, name, text))
-    rolled_back = ledger.db.query(_ROLLED_BACK)
-    for name, version, refused, author in rolled_back:
+    for name, version, refused, author in ledger.db.query(_ROLLED_BACK):
         if (new := ledger.serve(name, version)) and new.alias:
             text = f"{author} rolled {name} back from {new.model}@{refused}"
             found.append(Rejection(new.model, new.alias, refused, name, text))

@@ -34,7 +34,7 @@ def find_version(tx: RunTransaction, reference: ModelReference) -> int | None:
 
 def keep_models(tx: RunTransaction, run: str) -> None:
     """Stores which versions the run applies, unless they are stored already. A model that does not
-    exist is left out: its task fails, and a retry looks it up again. Since apply version 8, so is
+    exist is left out: its task fails, and a retry looks it up again. So is
     an alias whose version a service has rejected, and what the workflow may not follow."""
     found = tx.db.one("SELECT workflow, version FROM run WHERE id = ?", (run,))
     if found is None:

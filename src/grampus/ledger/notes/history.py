@@ -68,9 +68,8 @@ def add_version(
 
 def _obsolete(tx: RunTransaction, note: int) -> list[int]:
     """Returns the numbers of the versions of a note that are not kept."""
-    column = "origin"
     found = tx.db.query(
-        f"SELECT version, saved, author, {column} FROM note_version WHERE note = ?"
+        "SELECT version, saved, author, origin FROM note_version WHERE note = ?"
         " ORDER BY version DESC",
         (note,),
     )
@@ -108,9 +107,8 @@ def limit_deleted(tx: RunTransaction, at: int) -> None:
     deleted: int = tx.db.value("SELECT count(*) FROM note WHERE deleted IS NOT NULL")
     if deleted <= MAX_DELETED:
         return
-    first = f"{OF_PEOPLE}, "
     for (id,) in tx.db.query(
-        f"SELECT id FROM note WHERE deleted IS NOT NULL ORDER BY {first}deleted, id LIMIT ?",
+        f"SELECT id FROM note WHERE deleted IS NOT NULL ORDER BY {OF_PEOPLE}, deleted, id LIMIT ?",
         (deleted - MAX_DELETED,),
     ):
         _forget(tx, at, id)
@@ -156,7 +154,6 @@ def _remove_versions(
     tx: RunTransaction, at: int, where: str, values: tuple[int, ...], release_all: bool = False
 ) -> None:
     """Removes versions, and releases the blobs of programs, or with `release_all` all blobs."""
-    blobs = []
     blobs = tx.db.query(
         f"SELECT hash, max(size), min(origin) FROM note_version WHERE {where}"
         " GROUP BY hash ORDER BY hash",

@@ -1,5 +1,4 @@
-"""Queries about notes, for `RunReaders.query`. They return nothing before the ledger has apply
-version 3."""
+"""Queries about notes, for `RunReaders.query`."""
 
 from __future__ import annotations
 
@@ -89,9 +88,8 @@ def list_deleted(queries: RunQueries, limit: int) -> list[tuple[NoteView, int]]:
 def note_history(queries: RunQueries, path: str) -> list[NoteVersionView]:
     """Returns the kept versions of a note, newest first. If no note exists at the path, returns
     those of the deleted one."""
-    by_program = "origin != 0"
     rows = queries.database.query(
-        f"SELECT version, hash, size, saved, author, {by_program} FROM note_version WHERE note ="
+        "SELECT version, hash, size, saved, author, origin != 0 FROM note_version WHERE note ="
         " (SELECT id FROM note WHERE path = ? AND kind != 'folder'"
         " ORDER BY deleted IS NOT NULL, deleted DESC, id DESC LIMIT 1) ORDER BY version DESC",
         (path,),

@@ -20,13 +20,12 @@ def keep_notes(tx: RunTransaction, run: str) -> None:
     if found is None:
         return
     graph = tx.graph(*found)
-    column, value = (", author", ", v.author")
     for index in graph.notes:
         action = graph.tasks[index].action
         assert isinstance(action, Notebook)
         tx.db.execute(
-            f"INSERT OR IGNORE INTO run_note (run, task, version, hash, size{column})"
-            f" SELECT ?, ?, v.version, v.hash, v.size{value} FROM note n JOIN note_version v"
+            "INSERT OR IGNORE INTO run_note (run, task, version, hash, size, author)"
+            " SELECT ?, ?, v.version, v.hash, v.size, v.author FROM note n JOIN note_version v"
             " ON v.note = n.id AND v.version = coalesce(?, n.version)"
             " WHERE n.path = ? AND n.deleted IS NULL",
             (run, index, action.version, action.path),
@@ -43,7 +42,7 @@ def forget_notes(tx: RunTransaction, run: str) -> None:
 def keep_output(handler: Handler, tx: RunTransaction, command: ReportAttempt) -> object:
     """Stores the output of a failed attempt, which is the notebook with the cells that were
     executed."""
-    has_failed = command.state == AttemptState.FAILED or (command.state == AttemptState.TIMED_OUT)
+    has_failed = command.state in (AttemptState.FAILED, AttemptState.TIMED_OUT)
     if command.output is None or not has_failed:
         return handler(tx, command)
     if command.output.encoding != "notebook":

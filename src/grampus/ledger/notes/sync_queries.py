@@ -31,9 +31,9 @@ _ENTRIES = (
 
 def folder_changes(
     queries: RunQueries, folder: str, cursor: str, history: str, is_whole: bool = False
-) -> FolderChanges | None:
-    """Returns what has changed below a folder since the answer with this cursor, or None before
-    apply version 8. `history` names the history of the cluster. `is_whole` lists everything."""
+) -> FolderChanges:
+    """Returns what has changed below a folder since the answer with this cursor.
+    `history` names the history of the cluster. `is_whole` lists everything."""
     db = queries.database
     with db.transaction():
         ((newest, at),) = db.query("SELECT revision, at FROM note_state")
@@ -141,7 +141,7 @@ def sizes_of_versions(queries: RunQueries, hashes: Sequence[str]) -> dict[str, i
 
 
 def notes_size(queries: RunQueries) -> int:
-    """Returns the bytes of all notes with their versions; 0 before apply version 8."""
+    """Returns the bytes of all notes with their versions."""
     size: int = queries.database.value("SELECT size FROM note_state")
     return size
 

@@ -1,4 +1,4 @@
-"""Commands that keep and release the blobs of results. They belong to apply version 9."""
+"""Commands that keep and release the blobs of results."""
 
 from __future__ import annotations
 

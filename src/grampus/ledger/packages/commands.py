@@ -1,4 +1,4 @@
-"""The commands that pin and refresh packages. They belong to apply version 10."""
+"""The commands that pin and refresh packages."""
 
 from __future__ import annotations
 

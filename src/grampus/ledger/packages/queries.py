@@ -1,4 +1,4 @@
-"""Reads pinned packages. Needs apply version 10."""
+"""Reads pinned packages."""
 
 from __future__ import annotations
 
@@ -41,8 +41,8 @@ class ListKey(NamedTuple):
     workflow: str
     generation: int
     list: str
-    #: The tasks' worker group. It is None before GROUP_PINS_VERSION, when all groups share pins.
-    group: str | None = None
+    #: The tasks' worker group.
+    group: str
 
 
 class ResolutionView(Struct, frozen=True):
@@ -60,8 +60,7 @@ class ListView(Struct, frozen=True):
 
 def _of_list(key: ListKey) -> str:
     """Returns the condition for a list's rows. Its parameters are the fields of the key."""
-    of_group = "? IS NULL" if key.group is None else "grp IN ('', ?)"
-    return f"workflow = ? AND generation = ? AND list = ? AND {of_group}"
+    return "workflow = ? AND generation = ? AND list = ? AND grp IN ('', ?)"
 
 
 def read_generation(db: Database, workflow: str, run: str | None = None) -> int:
@@ -122,8 +121,6 @@ def read_project_pins(
 
 
 def _is_for_all_groups(db: Database, key: ListKey, requirements: str, platform: str) -> bool:
-    if key.group is None:
-        return True
     return read_pins(db, key._replace(group=""), requirements, platform) is not None
 
 

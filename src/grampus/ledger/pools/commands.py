@@ -29,7 +29,7 @@ class DeletePool(
 class SetPoolRate(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="set-pool-rate"
 ):
-    """Like `SetPool`, and also sets the rate. Needs apply version 13."""
+    """Like `SetPool`, and also sets the rate."""
 
     at: int
     name: str

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from grampus.domain.workflow import Workflow
-from grampus.ledger.apply_versions import POOL_VERSION
 from grampus.ledger.pools.commands import DeletePool, SetPool, SetPoolRate
 from grampus.ledger.pools.events import PoolChanged
 from grampus.ledger.runs.apply.pool_places import describe_batch, read_rate
@@ -92,7 +91,7 @@ def check_pools(
     handler: Handler, tx: RunTransaction, command: ApplyWorkflow2 | SubmitTrial
 ) -> object:
     """Refuses a definition with an unknown pool, and records which pools it names."""
-    if command.needs < POOL_VERSION or check_needed_version(tx, command.needs) is not None:
+    if check_needed_version(tx, command.needs) is not None:
         return handler(tx, command)
     workflow = read_definition(unpack_definition(command.packed))
     pools = dict.fromkeys(claim.pool for task in workflow.tasks for claim in task.claims)

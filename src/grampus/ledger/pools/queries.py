@@ -1,5 +1,4 @@
-"""Queries about pools, for `RunReaders.query`. They return nothing before the ledger has apply
-version 5."""
+"""Queries about pools, for `RunReaders.query`."""
 
 from __future__ import annotations
 
@@ -72,7 +71,6 @@ def list_pools(queries: RunQueries, now: int, visible: Visible = ALL_NAMES) -> l
         pools = list(db.query("SELECT name, places, used, changed, author FROM pool ORDER BY name"))
         if not pools:
             return []
-        rates = {}
         rates = dict(db.query("SELECT name, rate FROM pool WHERE rate != ''"))
         free = {name: places - used for name, places, used, _, _ in pools}
         waiting = Counter(_read_waiting(queries, now, free))

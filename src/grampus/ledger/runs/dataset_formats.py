@@ -9,7 +9,7 @@ from grampus.domain.datasets.formats import (
     NEW_FORMAT_HASH,
 )
 from grampus.domain.datasets.records import is_records
-from grampus.ledger.apply_versions import COMPRESSION_VERSION, PARTITION_VERSION
+from grampus.domain.definition.feature_versions import COMPRESSION_VERSION, PARTITION_VERSION
 from grampus.storage.sqlite import Database
 
 

@@ -1,4 +1,4 @@
-"""Reads the rows of datasets, for `apply`, the scheduler and queries. Needs apply version 11."""
+"""Reads the rows of datasets, for `apply`, the scheduler and queries."""
 
 from __future__ import annotations
 
@@ -162,8 +162,7 @@ def reader_index(graph: Graph, index: int) -> int:
 
 def read_selectors(db: Database, run: str, index: int, name: str) -> tuple[str, ...]:
     """Returns the normal selectors of a task, element or call, or none for a bare name. They are
-    known once it is ready. The task of a `map` only has those that don't depend on `item`.
-    Needs apply version 13."""
+    known once it is ready. The task of a `map` only has those that don't depend on `item`."""
     sql = "SELECT selectors FROM task_selectors WHERE run = ? AND idx IN (?, ?)"
     for (stored,) in db.query(sql, (run, index, task_index(index))):
         if selectors := _BY_DATASET.decode(stored).get(name):

@@ -65,7 +65,6 @@ NO_TRIAL = (
 
 
 def read_recorded(db: Database, workflow: str) -> NewestDate | None:
-    """Needs apply version 12."""
     sql = f"SELECT {', '.join(NewestDate._fields)} FROM newest_date WHERE workflow = ?"
     row = db.one(sql, (workflow,))
     return None if row is None else NewestDate(*row)

@@ -26,7 +26,7 @@ class SubmitPart(
     priority: int
     tick: int
     source: str
-    #: Since apply version 10, the text of a `Selection`.
+    #: The text of a `Selection`.
     task: str
 
 

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from grampus.storage.sqlite import Database
 
-#: SQL expression for the present name of the workflow of the row `run`. Needs apply version 12.
+#: SQL expression for the present name of the workflow of the row `run`.
 PRESENT_NAME = """coalesce((SELECT heir FROM former_name f WHERE f.name = run.workflow
     AND f.version >= run.version AND f.after < run.version), run.workflow)"""
 _NO_END = 2**62
@@ -37,7 +37,7 @@ def names_with_runs(db: Database, workflow: str) -> list[str]:
 
 
 def find_heir(db: Database, workflow: str) -> str | None:
-    """Returns its new name, unless the old one is in use again. Needs apply version 12."""
+    """Returns its new name, unless the old one is in use again."""
     sql = "SELECT heir FROM workflow JOIN former_name USING (name, version) WHERE name = ?"
     heir: str | None = db.value(sql, (workflow,))
     return heir
@@ -45,8 +45,7 @@ def find_heir(db: Database, workflow: str) -> str | None:
 
 def workflow_of_run(db: Database, run: str) -> str:
     """Returns its present name, or "" if there is no such run."""
-    name = PRESENT_NAME
-    return db.value(f"SELECT {name} FROM run WHERE id = ?", (run,)) or ""
+    return db.value(f"SELECT {PRESENT_NAME} FROM run WHERE id = ?", (run,)) or ""
 
 
 def present_name(db: Database, name: str) -> str:

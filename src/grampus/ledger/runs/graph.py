@@ -15,6 +15,14 @@ from grampus.domain.datasets.latest import (
     written_as_latest,
 )
 from grampus.domain.datasets.options import has_read_options, has_write_options, partly_written
+from grampus.domain.definition.feature_versions import (
+    DATA_OPTION_VERSION,
+    DATA_RULES_VERSION,
+    DATASET_VERSION,
+    LATEST_VERSION,
+    PARTIAL_VERSION,
+    PARTITION_VERSION,
+)
 from grampus.domain.definition.polling import poll_interval
 from grampus.domain.definition.requirements import environment_key
 from grampus.domain.flow.dataset_order import Usage, find_ancestors
@@ -47,19 +55,6 @@ from grampus.domain.workflow import (
     called_by,
 )
 from grampus.ledger.runs.events import EndpointNeeds
-
-#: Workers that know the definitions of this apply version report partial outputs.
-_PARTIAL_DEFINITIONS = 8
-#: Earlier workers fail to import a module in which any task has `keep` or `cache`.
-_DATA_DEFINITIONS = 9
-#: The same for `reads` and `writes`.
-_DATASET_DEFINITIONS = 11
-#: Earlier workers take `NAME@latest` in such a module for the name of another dataset.
-_LATEST_DEFINITIONS = 12
-#: Earlier workers can't read partitions or other options of datasets in such a module.
-_OPTION_DEFINITIONS = 13
-#: Earlier workers don't recognize a project with `format: 3`.
-_FORMAT_3_DEFINITIONS = 14
 
 
 class Graph:
@@ -358,19 +353,17 @@ class Graph:
             task = self.tasks[index]
             known = self._needed_definitions(task, self.is_ruled)
             if task.name in self._partial and isinstance(task.action, Shell | Python):
-                known = max(known, _PARTIAL_DEFINITIONS)
+                known = max(known, PARTIAL_VERSION)
             if self._has_data_options and isinstance(task.action, Python):
-                known = max(known, _DATA_DEFINITIONS)
+                known = max(known, DATA_OPTION_VERSION)
             if self.has_datasets and isinstance(task.action, Python):
-                known = max(
-                    known, _LATEST_DEFINITIONS if self._has_latest else _DATASET_DEFINITIONS
-                )
+                known = max(known, LATEST_VERSION if self._has_latest else DATASET_VERSION)
                 if self._has_dataset_options:
-                    known = max(known, _OPTION_DEFINITIONS)
+                    known = max(known, PARTITION_VERSION)
             if self._has_engines and isinstance(task.action, Python):  # It imports their module.
-                known = max(known, _OPTION_DEFINITIONS)
+                known = max(known, PARTITION_VERSION)
             if self.workflow.data_rules:
-                known = max(known, _FORMAT_3_DEFINITIONS)
+                known = max(known, DATA_RULES_VERSION)
             self._definitions[index] = known
         return known
 

@@ -2,31 +2,26 @@
 
 from __future__ import annotations
 
+from grampus.domain.definition.feature_versions import (
+    DEFERRAL_VERSION,
+    LARGE_VALUE_VERSION,
+    PARKING_VERSION,
+    SPLIT_VERSION,
+)
 from grampus.domain.flow.elements import element_index
 from grampus.domain.flow.parking import SUSPENDS
 from grampus.domain.graph import references_of
 from grampus.domain.run import IN_MEMORY_LIMIT
 from grampus.domain.training.job_files import max_kept
 from grampus.domain.workflow import Python, Task
-from grampus.ledger.apply_versions import (
-    DEFERRAL_VERSION,
-    LARGE_VALUE_VERSION,
-    PARKING_VERSION,
-    SPLIT_VERSION,
-)
 from grampus.ledger.runs.airflow_waits import read_wait
 from grampus.ledger.runs.dataset_formats import needed_by_datasets
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
-#: The size of one of the results that a list keeps.
-_ELEMENT_SIZE = (
-    "SELECT size FROM output WHERE blob ="
-    " (SELECT hash FROM blob_ref WHERE owner = ? ORDER BY hash LIMIT 1) LIMIT 1"
-)
 _SPLIT_RESULT = "SELECT 1 FROM result_list WHERE hash = ? AND run = ''"
-#: Like `_ELEMENT_SIZE`, for a list whose first blob may be a column, which is no output.
-_ANY_ELEMENT_SIZE = (
+#: The size of one of the results that a list keeps. Some of its blobs are columns instead.
+_ELEMENT_SIZE = (
     "SELECT o.size FROM blob_ref r CROSS JOIN output o ON o.blob = r.hash"
     " WHERE r.owner = ? ORDER BY r.hash LIMIT 1"
 )
@@ -88,6 +83,5 @@ def _is_large(db: Database, run: str, task: int) -> bool:
     blob, size = row
     if db.one(_SPLIT_RESULT, (blob,)):
         return True
-    element_size = _ANY_ELEMENT_SIZE
     # A list that is much smaller than one of its elements consists of references.
-    return bool(size > IN_MEMORY_LIMIT or 2 * size < (db.value(element_size, (blob,)) or 0))
+    return bool(size > IN_MEMORY_LIMIT or 2 * size < (db.value(_ELEMENT_SIZE, (blob,)) or 0))

@@ -12,7 +12,7 @@ from grampus.ledger.access.scopes import inherit_scope
 from grampus.ledger.models.rejections import Definitions
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.workflows import apply_workflow, check_needed_version
-from grampus.ledger.runs.commands import ApplyWorkflow2, Refusal, pack_definition, unpack_definition
+from grampus.ledger.runs.commands import ApplyWorkflow, Refusal, pack_definition, unpack_definition
 from grampus.ledger.runs.events import WorkflowDeleted
 from grampus.ledger.services.commands import (
     ApplyService,
@@ -22,14 +22,13 @@ from grampus.ledger.services.commands import (
     RestartService,
     RestoreService,
     RetireReplica,
-    RollBackService,
     ScaleService,
     StopService,
 )
 from grampus.ledger.services.errors import forget_errors
 from grampus.ledger.services.guards import mark_workflow
 from grampus.ledger.services.history import record_change
-from grampus.ledger.services.models import check_version, fill_in_version
+from grampus.ledger.services.models import fill_in_version
 from grampus.ledger.services.preflight import begin_preflight
 from grampus.ledger.services.probation import forget_replaced, pass_on_probation
 from grampus.ledger.services.reconcile import end_replica, retire_or_end
@@ -129,8 +128,7 @@ def _change_recording(
 
 
 def _publish(tx: RunTransaction, at: int, name: str, packed: bytes) -> tuple[int, bool] | Refusal:
-    # All features of services belong to apply version 3, and so does this code.
-    answer = apply_workflow(tx, ApplyWorkflow2(at, name, 3, packed))
+    answer = apply_workflow(tx, ApplyWorkflow(at, name, packed))
     if not isinstance(answer, Refusal):
         version, is_new = answer
         mark_workflow(tx, name, version)
@@ -201,8 +199,7 @@ def start_update(
     if isinstance(answer, Refusal):
         return answer
     version, is_new = answer
-    rejected = "rejected"
-    before = db.one(f"SELECT replicas, stopped, {rejected} FROM service WHERE name = ?", (name,))
+    before = db.one("SELECT replicas, stopped, rejected FROM service WHERE name = ?", (name,))
     begins_update = before is not None and (is_new or before[2] is not None)
     if before is None:
         db.execute(
@@ -334,32 +331,6 @@ def restart_service(tx: RunTransaction, command: RestartService) -> str | Refusa
     tx.db.execute("UPDATE replica SET outdated = 1 WHERE service = ?", (command.name,))
     _change(tx, command, "restarted", "stopped = 0, updating = ?, failing = 0", 1)
     return "restarted"
-
-
-def roll_back_service(tx: RunTransaction, command: RollBackService) -> tuple[int, bool] | Refusal:
-    """Applies the content of an earlier version, before apply version 8. During an unfinished
-    update this is the live version, otherwise the version before the newest."""
-    row = tx.db.one(
-        "SELECT version, first, live, replicas FROM service WHERE name = ?", (command.name,)
-    )
-    if row is None:
-        return not_found(command.name)
-    version, first, live, replicas = row
-    if live in (0, version):
-        live = tx.db.value(
-            "SELECT max(version) FROM workflow_version"
-            " WHERE name = ? AND version >= ? AND version < ?",
-            (command.name, first, version),
-        )
-    graph = None if live is None else tx.find_graph(command.name, live)
-    if graph is None or graph.workflow.service is None:
-        return Refusal("conflict", f"service {command.name} has no version before {version}")
-    if refusal := check_replicas(tx, command.name, graph.workflow, replicas):
-        return refusal
-    if refusal := check_version(tx, graph.workflow):
-        return refusal
-    packed = pack_definition(graph.workflow.content())
-    return start_update(tx, command.at, command.name, packed, replicas, command.by, in_steps=False)
 
 
 def stop_service(tx: RunTransaction, command: StopService) -> str | Refusal:

@@ -124,7 +124,7 @@ class RollBackService(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="roll-back-service"
 ):
     """Applies the content of an earlier version. During an unfinished update this is the live
-    version, otherwise the version before the newest; since apply version 8, see `rollback.py`.
+    version, otherwise the version before the newest;, see `rollback.py`.
     Answers like ApplyService."""
 
     at: int
@@ -178,7 +178,7 @@ class ControlUpdate(
     step: int
     since: int
     #: `continue` with the next step, `pause`, `resume`, `finish` with the last step, or `reject`.
-    #: Since apply version 8 also `retry`, for what was rejected or rolled back, and since 11
+    #: Also `retry`, for what was rejected or rolled back, and since 11
     #: `admit`, with which the leader ends a preflight.
     action: str
     #: The reason, such as the outcomes of the requests in this step. For `reject`, users read it.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.run import RunState, TaskState
-from grampus.ledger.apply_versions import SERVICE_VERSION
 from grampus.ledger.runs.apply import control, parts, runs, task_control, worker_sessions
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -208,9 +207,8 @@ def _refuse_taken_name(tx: RunTransaction, name: str) -> Refusal | None:
 def _refuse_definition(
     tx: RunTransaction, command: ApplyWorkflow | ApplyWorkflow2 | SubmitTrial
 ) -> Refusal | None:
-    """Returns a Refusal if the definition is that of a service. Other definitions are decoded
-    later, and only once."""
-    if isinstance(command, ApplyWorkflow) or command.needs < SERVICE_VERSION:
+    """Returns a Refusal if the definition is that of a service."""
+    if isinstance(command, ApplyWorkflow):
         return None
     if refusal := workflows.check_needed_version(tx, command.needs):
         return refusal

@@ -56,7 +56,6 @@ from grampus.ledger.services import (
     preflight,
     rollback,
     spread,
-    steps,
 )
 from grampus.ledger.services.commands import (
     ApplyService,
@@ -107,7 +106,7 @@ SERVICES = Subject(
         ApplyService: apply.apply_service,
         ScaleService: apply.scale_service,
         RestartService: apply.restart_service,
-        RollBackService: apply.roll_back_service,
+        RollBackService: rollback.roll_back_service,
         StopService: apply.stop_service,
         DeleteService: apply.delete_service,
         RenewServiceToken: apply.renew_token,
@@ -127,12 +126,16 @@ SERVICES = Subject(
         OpenWorkerSession: guards.open_session,
         OpenWorkerSession2: guards.open_session,
         DrainWorker: guards.drain_worker,
+        SubmitPart: guards.submit_part,
+        EndCleanup: guards.end_cleanup,
+        CancelTask: guards.cancel_task,
+        SetTask: guards.set_task,
     },
     wraps=[after(reconcile_changed, *_RECONCILED)],
 )
 MODELS = Subject(
     commands={
-        ControlUpdate: steps.control_update,
+        ControlUpdate: control_update,
         SpreadReplicas: spread.spread_replicas,
         AddModelVersion: model_handlers.add_version,
         SetModelAlias: model_handlers.set_alias,
@@ -145,17 +148,8 @@ MODELS = Subject(
         after_deletion(forget_version),
     ],
 )
-FLOWS = Subject(
-    replaces={
-        SubmitPart: guards.submit_part,
-        EndCleanup: guards.end_cleanup,
-        CancelTask: guards.cancel_task,
-        SetTask: guards.set_task,
-    },
-)
 ROLLBACKS = Subject(
     commands={RollBackModelAlias: rollback.roll_back_alias},
-    replaces={RollBackService: rollback.roll_back_service, ControlUpdate: rollback.control_update},
     wraps=[after(reconcile_changed, RollBackModelAlias)],
 )
 SCALING = Subject(
@@ -172,7 +166,6 @@ REQUESTS = Subject(
 )
 PREFLIGHTS = Subject(
     commands={MarkEmbeddings: preflight.mark_embeddings},
-    replaces={ControlUpdate: control_update},
     wraps=[after(reconcile_changed, MarkEmbeddings)],
 )
 FINDINGS = Subject(commands={RecordFindings: findings.record_findings})

@@ -24,8 +24,7 @@ def record_change(
 ) -> None:
     """Emits a ServiceChanged with the current numbers of the service. Also stores it in the history
     of the service, because events without a run have no index by service."""
-    present = "CASE WHEN rejected IS NULL THEN version ELSE live END"
-    column = present
+    column = "CASE WHEN rejected IS NULL THEN version ELSE live END"
     if change == "probation-passed":
         column = "live"  # The next rollout may have begun.
     version, replicas = tx.db.one(f"SELECT {column}, replicas FROM service WHERE name = ?", (name,))

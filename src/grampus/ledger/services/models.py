@@ -29,11 +29,10 @@ MAX_NUMBER_BYTES = 20
 _IN_USE = """
 SELECT u.name, u.version FROM (
     SELECT name, version FROM service UNION SELECT name, live FROM service
-    UNION SELECT service, version FROM replica {kept}
+    UNION SELECT service, version FROM replica UNION SELECT service, previous FROM service_probation
 ) u JOIN workflow_version v ON v.name = u.name AND v.version = u.version
 WHERE instr(v.content, ?) ORDER BY u.name, u.version
 """
-_KEPT = "UNION SELECT service, previous FROM service_probation"
 _NEWEST = """
 SELECT v.name, v.version FROM service v
 JOIN workflow_version w ON w.name = v.name AND w.version = v.version
@@ -54,8 +53,7 @@ def find_users(tx: RunTransaction, model: str, *, newest: bool = False) -> list[
     `newest`, excludes versions that a newer one replaces."""
     found = []
     text = f'"model":"{model}"'.encode()
-    in_use = _IN_USE.format(kept=_KEPT)
-    for name, version in tx.db.query(_NEWEST if newest else in_use, (text,)):
+    for name, version in tx.db.query(_NEWEST if newest else _IN_USE, (text,)):
         workflow = tx.graph(name, version).workflow
         action = workflow.tasks[0].served
         if action is not None and action.model == model:
@@ -64,7 +62,7 @@ def find_users(tx: RunTransaction, model: str, *, newest: bool = False) -> list[
 
 
 def is_scored_in_run(db: Database, live: Workflow, following: Workflow) -> bool:
-    """Returns True if a run has to score both models on a holdout. Needs apply version 12."""
+    """Returns True if a run has to score both models on a holdout."""
     sql = "SELECT 1 FROM model_version WHERE model = ? AND version = ? AND holdout_at IS NOT NULL"
     actions = (each.tasks[0].served for each in (live, following))
     return needs_holdout_run(live, following) and any(

@@ -67,8 +67,10 @@ def set_aside(
     tx: RunTransaction, at: int, name: str, wanted: int, replicas: list[Replica], has_scaling: bool
 ) -> list[Replica]:
     """Updates which replicas are leaving, and returns the others."""
-    surplus = "leaving IS NOT NULL AND ends_for IS NULL"
-    rows = tx.db.query(f"SELECT run FROM replica WHERE service = ? AND {surplus}", (name,))
+    rows = tx.db.query(
+        "SELECT run FROM replica WHERE service = ? AND leaving IS NOT NULL AND ends_for IS NULL",
+        (name,),
+    )
     before = {run for (run,) in rows}
     leaving: set[str] = set()
     if has_scaling and not tx.db.value("SELECT stopped FROM service WHERE name = ?", (name,)):

@@ -105,8 +105,7 @@ def control_update(tx: RunTransaction, command: ControlUpdate) -> int | Refusal:
     assert service is not None
     last = 0 if service.update is None else len(service.update.steps)
     if not step or step == last:
-        word = "revision"
-        text = f"{word} {version} of {name} gets all requests already: its replicas are replaced"
+        text = f"revision {version} of {name} gets all requests already: its replicas are replaced"
         return Refusal("conflict", f"{text}. To return: grampus service rollback {name}")
     if command.action == "continue" and paused:
         return Refusal("conflict", f"the update of {name} was paused meanwhile")

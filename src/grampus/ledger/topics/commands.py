@@ -113,7 +113,7 @@ class FireEvent(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
 class FireInGroup(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="fire-in-group"
 ):
-    """As `FireEvent`, with the event's value of `overlap_by`. Needs apply version 13."""
+    """As `FireEvent`, with the event's value of `overlap_by`."""
 
     at: int
     group: str
@@ -123,8 +123,8 @@ class FireInGroup(
 class SettleEvents(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="settle-events"
 ):
-    """Replays or discards a schedule's oldest kept events in a range, up to MAX_SETTLED. Needs
-    apply version 13. Answer: their numbers."""
+    """Replays or discards a schedule's oldest kept events in a range, up to MAX_SETTLED. Answer:
+    their numbers."""
 
     at: int
     name: str

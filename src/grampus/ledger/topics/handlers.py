@@ -26,15 +26,13 @@ from grampus.ledger.topics.commands import (
 def update_followed(tx: RunTransaction, command: Any, answer: object) -> None:
     """Updates which topics the schedules of the changed workflow follow."""
     if not isinstance(answer, Refusal):
-        set_aside = kept_events.keep_waiting
-        publishing.follow_topics(tx, command.at, command.name, set_aside)
+        publishing.follow_topics(tx, command.at, command.name, kept_events.keep_waiting)
 
 
 def forget_outcomes(tx: RunTransaction, command: Retain, answer: object) -> None:
     """Deletes old outcomes of events. They are kept as long as those of ticks."""
-    finished = "outcome != 'waiting'"
     kept_events.expire_events(tx, command.at, command.before)
-    finished += " AND stage = ''"
+    finished = "outcome != 'waiting' AND stage = ''"
     tx.db.execute(
         "DELETE FROM event_start WHERE (schedule, event) IN (SELECT schedule, event"
         f" FROM event_start WHERE at < ? AND {finished} ORDER BY at, schedule, event"

@@ -1,5 +1,4 @@
-"""Keeps the events that a pause or an error has stopped, until they are replayed or dropped.
-Needs apply version 13."""
+"""Keeps the events that a pause or an error has stopped, until they are replayed or dropped."""
 
 from __future__ import annotations
 

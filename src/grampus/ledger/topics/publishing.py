@@ -130,12 +130,6 @@ def _count_bytes(tx: RunTransaction, change: int) -> int:
 
 
 def release_event(tx: RunTransaction, event: int) -> None:
-    """Deletes the data of an event if all schedules have processed it."""
-    _release_unless_kept(tx, event)
-    return
-
-
-def _release_unless_kept(tx: RunTransaction, event: int) -> None:
     db = tx.db
     sql = "SELECT max(is_charged) FROM event_start WHERE event = ? AND outcome = 'waiting'"
     if charges := db.value(sql, (event,)):

@@ -1,5 +1,4 @@
-"""Queries about webhooks and events, for `RunReaders.query`. They return nothing before the ledger
-has apply version 4."""
+"""Queries about webhooks and events, for `RunReaders.query`."""
 
 from __future__ import annotations
 
@@ -100,9 +99,8 @@ def next_events(queries: RunQueries, schedule: str, limit: int) -> list[WaitingE
         view = queries.schedule(schedule)
         if view is None:
             return []
-        request = ", t.request"
         rows = db.query(
-            f"SELECT e.event, e.received, t.data{request} FROM {_READY} e CROSS JOIN"
+            f"SELECT e.event, e.received, t.data, t.request FROM {_READY} e CROSS JOIN"
             " topic_event t ON t.revision = e.event WHERE e.schedule = ? ORDER BY e.event LIMIT ?",
             (schedule, limit),
         )
@@ -172,10 +170,9 @@ class KeptEvents(Struct, frozen=True):
 
 def read_kept_events(
     queries: RunQueries, topics: Sequence[str], after: int | None, limit: int
-) -> KeptEvents | None:
+) -> KeptEvents:
     """Returns events of these topics after the revision `after`, the oldest first. If `after` is
-    None, there are no events in the result, and `until` is the newest revision. Returns None if the
-    ledger stores no events yet.
+    None, there are no events in the result, and `until` is the newest revision.
 
     Raises Compacted when events after that revision have been deleted."""
     db = queries.database

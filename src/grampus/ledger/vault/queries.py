@@ -1,5 +1,4 @@
-"""Queries about secrets and connections, for `RunReaders.query` and on the event loop. They return
-nothing before the ledger has apply version 4."""
+"""Queries about secrets and connections, for `RunReaders.query` and on the event loop."""
 
 from __future__ import annotations
 

@@ -36,19 +36,19 @@ class WithWindows(
 
 
 class FireTickWindow(FireTick, frozen=True, tag="fire-tick-window"):
-    """Also stores the window of the run, since apply version 13."""
+    """Also stores the window of the run."""
 
     window: Window
 
 
 class FireBackfillWindow(FireBackfill, frozen=True, tag="fire-backfill-window"):
-    """Also stores the window of the run, since apply version 13."""
+    """Also stores the window of the run."""
 
     window: Window
 
 
 class AcceptWindows(AcceptTicks, frozen=True, tag="accept-windows"):
-    """Also counts the windows of the ticks as covered, since apply version 13."""
+    """Also counts the windows of the ticks as covered."""
 
     #: Where the window of the first tick begins.
     start: int | None = None

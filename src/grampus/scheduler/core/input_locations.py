@@ -9,8 +9,8 @@ from collections import Counter, deque
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from grampus.domain.definition.feature_versions import PROCESS_VERSION
 from grampus.domain.flow.elements import element_index, element_number, task_index
-from grampus.ledger.apply_versions import PROCESS_VERSION
 from grampus.scheduler.core.inputs import LiveAttempt, ReadyTask
 
 #: A smaller result arrives in about the time that a task needs to start.

@@ -65,7 +65,7 @@ def _look(queries: RunQueries, wait: OpenWait, now: int, outdated: _FirstOutdate
         if borrower := find_borrower(queries.database, queries.graph, name, wait.run):
             text = f"for the end of run {borrower}, which has its place"
             found = Awaited("later", text, borrower)
-    is_over, link = found.outcome != "later" or gives_up <= now, None
+    is_over = found.outcome != "later" or gives_up <= now
     link = _link(wait, found, now, outdated, is_over=is_over)
     if is_over:
         outcome: Literal["done", "fail", "expire"]

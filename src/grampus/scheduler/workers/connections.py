@@ -542,10 +542,6 @@ class WorkerConnections:
         if isinstance(hello, Hello) and (bulk := self._bulk.pop(hello.node, None)) is not None:
             bulk.close("no heartbeat arrived in time")
 
-    async def register_endpoints(self) -> None:
-        """Registers endpoints that the ledger could not store before, until it is cancelled."""
-        await self._worker_sessions.run(self._control.__contains__)
-
     # -- messages to workers, and their state ---------------------------------------------------
 
     def send(self, session: int, message: Message) -> None:

@@ -25,8 +25,7 @@ class GivenHomes:
         """Returns the home, if the run has one, and why the attempt has to fail, or ""."""
         if not (project := project_of(graph.tasks)):
             source = "" if is_trial else source_of(self._reads, graph.workflow.name)
-            has_homes = source
-            is_placed = has_homes and queries.read_home(self._reads.database, source).disk
+            is_placed = source and queries.read_home(self._reads.database, source).disk
             is_left_out = is_placed and self._newest_of(source)[0] is not None
             return GivenHome(
                 "", "", graph.workflow.bundle or "", {}, 0

@@ -17,7 +17,7 @@ from grampus.domain.column_types import Kind
 from grampus.domain.definition.canonical_forms import index_first
 from grampus.domain.definition.requirements import canonical_lines
 from grampus.domain.huggingface import ADAPTER_CONFIG
-from grampus.domain.model import NEEDS_PROGRAM, NEW_FORMATS, ModelFormat, Signature, Tensor
+from grampus.domain.model import FOLDER_FORMATS, NEEDS_PROGRAM, ModelFormat, Signature, Tensor
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.errors import InvalidInput, Problem, UsageError
 from grampus.sdk.models.formats.adapter_folder import suggest_base, with_base
@@ -114,7 +114,7 @@ def prepare(
         else:
             lines = _checked(requires)
         # The earlier notes are about packages without a requirement. The caller has named all.
-        kept = found.notes if found.format in NEW_FORMATS else ()
+        kept = found.notes if found.format in FOLDER_FORMATS else ()
         found = replace(found, requires=lines, notes=(*kept, *map(str, notes)))
     extra = list(included_files(include, folder))
     if is_media_file(example):

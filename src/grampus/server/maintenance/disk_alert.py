@@ -1,7 +1,5 @@
-"""Measures the room on this server's disk, for the condition `low_disk`. Datasets make room then.
-
-Until the cluster's apply version has conditions, it raises an alert of its own.
-"""
+"""Measures the room on this server's disk, for the condition `low_disk`.
+Datasets make room then."""
 
 from __future__ import annotations
 
@@ -25,8 +23,6 @@ log = logging.getLogger("grampus.server")
 CHECK_S = 5.0
 #: For how many checks a refused result counts. Workers offer it again within that time.
 REFUSED_CHECKS = 12
-#: How many checks in a row raise the alert, and how many with room allow the next one.
-FULL_CHECKS, FREE_CHECKS = 36, 360
 #: While the disk is low, datasets give up old versions once in this many checks.
 EXPIRY_CHECKS = 12
 
@@ -42,8 +38,7 @@ class DiskAlert:
     ) -> None:
         self._blobs, self._reads, self._proposer = blobs, reads, proposer
         self._clock, self._server = clock, server
-        self._refusals = self._full = self._free = self._low = 0
-        self._has_alerted = False
+        self._refusals = self._low = 0
         self._checks_since_refusal = REFUSED_CHECKS
         #: None before the first check.
         self.space: DiskSpace | None = None
@@ -71,13 +66,6 @@ class DiskAlert:
             await self._expire_early()
         if self._low or free - reserve < MAX_PACK_BYTES:
             self.on_shortage()
-        is_full = self.space.has_refused or free <= reserve
-        self._full, self._free = (self._full + 1, 0) if is_full else (0, self._free + 1)
-        if self._free >= FREE_CHECKS:
-            self._has_alerted = False
-        if self._full < FULL_CHECKS or self._has_alerted:
-            return
-        return
 
     async def _expire_early(self) -> None:
         for command in await self._reads.query_with_retries(next_early_expiries, self._clock.now()):

@@ -39,7 +39,6 @@ class StandaloneListing:
         url: str,
         node_port: int,
         gateway_at: Callable[[str], str | None],
-        apply_version: Callable[[], int],
     ) -> None:
         """`url` is that of the API. `gateway_at` returns the gateway's URL for a host name."""
         self._keys = keys
@@ -48,15 +47,13 @@ class StandaloneListing:
         self._host = connectable_host(self._url.hostname or "")
         self._node_port = node_port
         self._gateway_at = gateway_at
-        self._apply_version = apply_version
         self._load = LoadAverage()
         self._started = SystemClock().now()
         self._server_key = server_key(config.name)
         self._worker_key = worker_key(config.group, config.name)
         self._session = 0
-        #: The gateway in the keys, and the apply version under which they were written. Services
-        #: get their addresses only from a write under DISCOVERY_VERSION.
-        self._written: tuple[str | None, int] | None = None
+        #: The gateway in the keys.
+        self._gateway: str | None = None
 
     async def run(self) -> None:
         """Keeps the keys until it is cancelled."""
@@ -66,11 +63,11 @@ class StandaloneListing:
 
     async def refresh(self) -> None:
         """Writes the keys if necessary, and keeps their session alive."""
-        gateway, version = self._gateway_at(self._host), self._apply_version()
+        gateway = self._gateway_at(self._host)
         try:
-            if self._written != (gateway, version) or not await self._is_listed():
+            if self._gateway != gateway or not await self._is_listed():
                 self._session = await self._write(gateway)
-                self._written = gateway, version
+                self._gateway = gateway
             await self._keys.keep_alive(self._session)
         except GrampusError:
             return  # Such as a full disk, which is reported elsewhere. The next turn tries again.

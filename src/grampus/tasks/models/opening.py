@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from grampus.domain.model import NEEDS_PROGRAM, NEW_FORMATS, Manifest, ModelFormat, read_manifest
+from grampus.domain.model import FOLDER_FORMATS, NEEDS_PROGRAM, Manifest, ModelFormat, read_manifest
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.hidden_folders import warn_of_hidden_folders
 from grampus.tasks.models.model import Model, ModelFolder, missing_library
@@ -26,7 +26,7 @@ def open_model(folder: Path, threads: int | None = None) -> Model:
     os.environ.setdefault("ORT_DISABLE_TELEMETRY", "1")
     manifest = read_folder(folder)
     version = ModelFolder(folder, manifest)
-    has_modules = manifest.format not in (ModelFormat.ONNX, *NEW_FORMATS)
+    has_modules = manifest.format not in (ModelFormat.ONNX, *FOLDER_FORMATS)
     if has_modules and str(version.files) not in sys.path:
         sys.path.insert(0, str(version.files))  # Its modules are there, also those of a pickle.
     if has_modules:

@@ -20,8 +20,7 @@ from msgspec.structs import replace
 from grampus.consensus.interfaces import Stopped
 from grampus.domain.cluster.member import Member
 from grampus.errors import GrampusError
-from grampus.ledger.apply_versions import NOTE_VERSION
-from grampus.ledger.versions import newest
+from grampus.ledger.versions import OLDEST_APPLIED, newest
 from tests.support.simulators.cluster.faults import FAULT_PERIOD_S
 from tests.support.simulators.cluster.file_server import FileServer
 from tests.support.simulators.cluster.operator import Operator
@@ -51,7 +50,7 @@ class FileCluster(SimCluster):
         super().__init__(seed, folder)
         self._rng = rng = random.Random(f"files {seed}")
         # With the earlier version, which is cheaper, files are fetched as from an earlier release.
-        version = newest() if seed % 4 == 0 else NOTE_VERSION
+        version = newest() if seed % 4 == 0 else OLDEST_APPLIED
         self.settings = replace(
             self.settings, automatic_membership=True, upgrade=False, initial_version=version
         )

@@ -9,13 +9,12 @@ from collections import Counter
 from pathlib import Path
 
 from grampus.domain.flow.elements import task_index
-from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.run import AttemptState, TaskState
 from grampus.domain.workflow import Retry, Shell, Task, Workflow
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
 from grampus.ledger.runs.graph_cache import GraphCache
-from grampus.ledger.versions import newest
+from grampus.ledger.versions import OLDEST_APPLIED, newest
 from tests.support.simulators.node.invariants.node import NodeInvariants
 from tests.support.simulators.node.worker_fleet import WorkerFleet
 from tests.support.simulators.world.seed_runner import Outcome, play, report
@@ -80,7 +79,7 @@ class Gangs(WorkerFleet):
         )  # fmt: skip
         packed = pack_definition(Workflow("w", tasks, on_failure="continue").content())
         self._send(
-            lambda: ApplyWorkflow2(self.world.now(), "w", BOOKING_VERSION, packed), self._submit
+            lambda: ApplyWorkflow2(self.world.now(), "w", OLDEST_APPLIED, packed), self._submit
         )
 
     def _check_end(self) -> None:

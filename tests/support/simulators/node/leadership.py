@@ -109,6 +109,6 @@ def make_leadership(
     leadership = Leadership(
         node, log, proposer, clock, make_driver=make_driver,
         disconnect_workers=workers.disconnect_all, make_services=make_services,
-        background_tasks=[retention.run, workers.heartbeats.run, workers.register_endpoints],
+        background_tasks=[retention.run, workers.heartbeats.run],
     )  # fmt: skip
     return leadership

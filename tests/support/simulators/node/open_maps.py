@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from grampus.domain.flow.calls import TIMER, Call, Changes, NewCall
 from grampus.domain.run import FINAL_TASK, TaskState
 from grampus.domain.workflow import Python, Retry, Task, Workflow
-from grampus.ledger.apply_versions import DYNAMIC_VERSION
 from grampus.ledger.calls.commands import AddCalls
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs import events
@@ -27,7 +26,7 @@ from grampus.ledger.runs.commands import (
     pack_definition,
 )
 from grampus.ledger.runs.flow_commands import EndCleanup
-from grampus.ledger.versions import newest
+from grampus.ledger.versions import OLDEST_APPLIED, newest
 from grampus.storage.sqlite import Database
 from tests.support.simulators.node.invariants.node import NodeInvariants
 from tests.support.simulators.node.worker_fleet import WorkerFleet
@@ -103,7 +102,7 @@ class DynamicRuns(WorkerFleet):
         )
         packed = pack_definition(Workflow("w", tasks).content())
         self._send(
-            lambda: ApplyWorkflow2(self.world.now(), "w", DYNAMIC_VERSION, packed), self._submit
+            lambda: ApplyWorkflow2(self.world.now(), "w", OLDEST_APPLIED, packed), self._submit
         )
         self._act()
 

@@ -8,29 +8,16 @@ from fastapi import Request
 
 from grampus.api.dependencies import AppState
 from grampus.api.problems import unknown_name, unwrap_answer
-from grampus.api.requests.version_support import explain_mismatch
 from grampus.api.schemas.access import GrantAnswer
 from grampus.domain.access.people import Person
 from grampus.domain.access.roles import EVERYTHING, Grant, Role
 from grampus.domain.access.table import AccessTable
 from grampus.domain.definition.workflow_pattern import is_workflow_pattern
 from grampus.domain.scalars.suggestions import did_you_mean, few_suggestions
-from grampus.errors import InvalidInput, NotFound, Problem, VersionMismatch
+from grampus.errors import InvalidInput, NotFound, Problem
 from grampus.ledger.access.commands import AccessCommand
 
 _PATTERNS = "one name, the beginning of names such as etl_*, or * for all"
-
-
-def _needs(version: int) -> str:
-    return "this needs users and tokens"
-
-
-async def require_support(state: AppState) -> AccessTable:
-    """Returns the table. Raises VersionMismatch, which names the servers that are too old."""
-    if not await state.access.is_supported():
-        error = VersionMismatch("users need the newest Grampus on every server")
-        raise await explain_mismatch(state.backend, error, _needs)
-    return await state.access.table()
 
 
 async def change(state: AppState, command: AccessCommand) -> AccessTable:

@@ -5,15 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from grampus.api.backend import Backend
-from grampus.api.notes.kernels import read_kernels
 from grampus.domain.access.isolation import FULL, Mode
 from grampus.domain.access.roles import Grant, Role
 from grampus.domain.definition.workflow_pattern import best_pattern
-from grampus.errors import VersionMismatch
 from grampus.ledger.access.queries import workers_on_machine
 from grampus.ledger.isolation.queries import read_isolation
 from grampus.ledger.notes.queries import find_note
-from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.story import listed
 from grampus.ledger.services.queries.services import list_services
 from grampus.ledger.vault.queries import list_items
@@ -23,22 +20,6 @@ _NOT_ISOLATED = (
     "Authors on one worker can read and change each other's files. To keep them apart, run:"
     " grampus cluster isolation on"
 )
-
-
-async def check_workers(backend: Backend) -> None:
-    """Raises VersionMismatch if a worker could run a notebook server that knows no users."""
-    published = await read_kernels(backend.keys)
-    old = [
-        each.name
-        for each in await backend.reads.query(RunQueries.workers)
-        if each.state == "LIVE" and not each.draining
-        if (has := published.get((each.group, each.name))) and has.kernels and not has.knows_users
-    ]
-    if old:
-        raise VersionMismatch(
-            "users need the newest Grampus on every worker that can run notebooks: upgrade or drain"
-            f" {listed(old, 10)}"
-        )
 
 
 async def first_user_notices(backend: Backend, has_tls: bool) -> list[str]:
@@ -51,13 +32,11 @@ async def first_user_notices(backend: Backend, has_tls: bool) -> list[str]:
         " within the pattern of the author who applied their workflow.",
         "The Workbench moves to a port of its own (API port + 9, setting `workbench`). Notes"
         " outside home/ and shared/ need a grant that fits their top folder.",
-    ]
-    notices.append(
         "Workers isolate teams: each gets an empty home and its own /tmp, and can't use sudo or"
         " change the worker's Python. To open a path such as ~/.aws, use the setting"
         " team_paths. A lock in /tmp no longer keeps out jobs outside the team, such as cron's."
-        " To opt out: grampus cluster isolation off"
-    )
+        " To opt out: grampus cluster isolation off",
+    ]
     if earlier := list((await backend.reads.query(read_isolation)).trusted):
         notices.append(_without_team(earlier, "on"))
     items = await backend.reads.query(list_items)

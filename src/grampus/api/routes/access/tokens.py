@@ -24,7 +24,6 @@ from grampus.api.routes.access.common import (
     find_person,
     grant_answers,
     invalid,
-    require_support,
 )
 from grampus.api.routes.access.notices import renewal_notices
 from grampus.api.schemas.access import (
@@ -132,7 +131,7 @@ async def create_token(
     request: Request,
     asked: Annotated[ApiTokenRequest, json_body()],
 ) -> NewApiToken:
-    table, now = await require_support(state), state.backend.clock.now()
+    table, now = await state.access.table(), state.backend.clock.now()
     user = _choose_user(table, caller, asked)
     if not _NAME.fullmatch(asked.name):
         allowed = "up to 64 letters, digits and the characters _ . -"
@@ -244,7 +243,7 @@ def _find(table: AccessTable, caller: Caller, text: str, user: str | None, now: 
 async def renew_node_token(
     state: TheState, request: Request, asked: Annotated[RenewalRequest, json_body()]
 ) -> RenewalAnswer:
-    table = await require_support(state)
+    table = await state.access.table()
     if not state.node_token.can_renew:
         raise Refused("the token of this server is fixed")
     notices = await offload(state.backend, renewal_notices, state.backend)

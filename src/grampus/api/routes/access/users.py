@@ -18,7 +18,6 @@ from grampus.api.routes.access.common import (
     grant_answers,
     invalid,
     read_grant,
-    require_support,
 )
 from grampus.api.schemas.access import (
     AddedUser,
@@ -74,7 +73,6 @@ async def user_answer(state: AppState, table: AccessTable, name: str) -> UserAns
 async def _first_notices(state: AppState, table: AccessTable, request: Request) -> list[str]:
     if table.has_users:
         return []
-    await notices.check_workers(state.backend)
     return await notices.first_user_notices(state.backend, request.url.scheme == "https")
 
 
@@ -121,7 +119,7 @@ async def add_user(
     if bool(asked.issuer) != bool(asked.subject) or (asked.issuer and not asked.login):
         text = "an identity of the provider needs `issuer`, `subject` and `login`"
         raise invalid("subject", text, asked.subject)
-    table, now = await require_support(state), state.backend.clock.now()
+    table, now = await state.access.table(), state.backend.clock.now()
     said = await _first_notices(state, table, request)
     if asked.name not in table.people:
         said += await notices.home_notices(state.backend, asked.name)
@@ -196,7 +194,7 @@ def _check_holder(table: AccessTable, who: str) -> None:
 async def grant_role(
     state: TheState, request: Request, asked: Annotated[GrantRequest, json_body()]
 ) -> GrantsAnswer:
-    grant, table = read_grant(asked.role, asked.pattern), await require_support(state)
+    grant, table = read_grant(asked.role, asked.pattern), await state.access.table()
     _check_holder(table, asked.who)
     said = await _first_notices(state, table, request)
     if not asked.dry_run:
@@ -224,7 +222,7 @@ async def revoke_role(
 ) -> GrantsAnswer:
     if pattern is not None:
         check_pattern(pattern, "query.pattern")
-    _check_holder(await require_support(state), who)
+    _check_holder(await state.access.table(), who)
     command = RevokeRole(state.backend.clock.now(), who, role and Role(role), pattern)
     grants = (await change(state, command)).grants.get(who, ())
     return GrantsAnswer(who=who, grants=grant_answers(grants), notices=[])

@@ -34,13 +34,13 @@ from grampus.domain.values.export import FILE, KEEP_MS, TASK, TableFormat, expor
 from grampus.domain.workflow import DEFAULT_GROUP, Workflow
 from grampus.errors import GrampusError, NotFound, Refused
 from grampus.ids import content_hash, run_id
-from grampus.ledger.apply_versions import EXPORT_VERSION
 from grampus.ledger.outputs.commands import SubmitExport
 from grampus.ledger.outputs.exports import find_export, find_maker
 from grampus.ledger.reservations.queries import read_reservations
 from grampus.ledger.runs.commands import pack_definition
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import AttemptView
+from grampus.ledger.versions import OLDEST_APPLIED
 from grampus.protocol import ReadLog
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
@@ -116,7 +116,7 @@ async def export_table(
     if view is None or not is_fresh or view.state not in (RunState.RUNNING, RunState.SUCCEEDED):
         id, packed = str(run_id(backend.entropy(8))), pack_definition(export.workflow.content())
         command = SubmitExport(
-            now, id, name, EXPORT_VERSION, packed, export.params, export.request, 0, now
+            now, id, name, OLDEST_APPLIED, packed, export.params, export.request, 0, now
         )
         unwrap_answer(await backend.propose(command))
         await backend.barrier()

@@ -129,7 +129,7 @@ async def _detail(
     workflow = await state.backend.reads.query(RunQueries.workflow, name, view.version)
     plan = await state.backend.reads.query(read_rollback_plan, name)
     return ServiceDetailAnswer(
-        rollback=None if plan is None else RollbackPlanAnswer(**msgspec.structs.asdict(plan)),
+        rollback=RollbackPlanAnswer(**msgspec.structs.asdict(plan)),
         preflight=await state.backend.reads.query(read_findings, name),
         **_fields(state, request, view),
         definition={} if workflow is None else definition_fields(workflow.definition, passwords),

@@ -56,7 +56,6 @@ from grampus.errors import (
     Problem,
     Refused,
     TooLarge,
-    VersionMismatch,
     first_error,
 )
 from grampus.ids import content_hash
@@ -102,8 +101,6 @@ async def get_changes(
     path = read_note_path(folder, "query.folder")
     await backend.barrier()
     found = await visible_changes(notes, path, cursor)
-    if found is None:
-        raise VersionMismatch("the cluster has just been upgraded: try again")
     return Response(msgspec.json.encode(found), media_type="application/json")
 
 

@@ -23,7 +23,6 @@ from grampus.api.identity.authentication import MAX_WAITING
 from grampus.api.offloading.offload import compute
 from grampus.api.problems import WRITES, HttpProblem, responses
 from grampus.api.requests.bodies import read_body
-from grampus.api.requests.version_support import explain_mismatch
 from grampus.api.responses import respond
 from grampus.api.routes.workflows.hooks import Name
 from grampus.api.schemas.workflows.hooks import EventAccepted
@@ -52,12 +51,11 @@ from grampus.errors import (
     Problem,
     SecretMissing,
     VaultLocked,
-    VersionMismatch,
 )
 from grampus.ids import KEY_LIMIT
 from grampus.ledger.commands import Refusal
-from grampus.ledger.topics.commands import DeliverEvent, PublishEvent
-from grampus.ledger.topics.packing import MAX_PACKED_BYTES, MAX_PLAIN_BYTES, is_packed, pack_event
+from grampus.ledger.topics.commands import DeliverEvent
+from grampus.ledger.topics.packing import MAX_PACKED_BYTES, MAX_PLAIN_BYTES, pack_event
 from grampus.ledger.topics.queries import HookView, read_hook
 from grampus.system.allowance import DECODED_BYTE, JSON_BYTE
 
@@ -304,20 +302,7 @@ async def _publish(
 ) -> EventAccepted:
     """Publishes a packed event. Raises Overloaded while too many wait for their runs."""
     now = backend.clock.now()
-    try:
-        try:
-            (answer,) = await backend.propose(DeliverEvent(now, topic, key, data, request))
-        except VersionMismatch:
-            if is_packed(data):
-                raise
-            # No workflow of such a cluster can use headers or the query.
-            (answer,) = await backend.propose(PublishEvent(now, topic, key, data))
-    except VersionMismatch as error:
-        large = f"events of more than {MAX_PLAIN_BYTES >> 10} KiB"
-        what = large if is_packed(data) else "webhooks and published events"
-        raise await explain_mismatch(
-            backend, error, lambda _: f"{what} need a newer version"
-        ) from error
+    (answer,) = await backend.propose(DeliverEvent(now, topic, key, data, request))
     if isinstance(answer, Refusal):
         raise Overloaded(answer.reason, RETRY_AFTER_S)
     event, created = msgspec.convert(answer, tuple[int, bool])

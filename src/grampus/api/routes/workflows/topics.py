@@ -23,7 +23,7 @@ from grampus.api.run_notifier import PROBE_INTERVAL_S, has_lost_majority
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.workflows.hooks import ListenerList, ReceivedEvent, TopicListener
 from grampus.domain.schedules.event_schedule import TOPIC_FORMAT, is_topic
-from grampus.errors import Compacted, InvalidInput, Problem, VersionMismatch
+from grampus.errors import Compacted, InvalidInput, Problem
 from grampus.http_client.transport import HEARTBEAT_HEADER
 from grampus.ledger.topics.events import TopicEventPublished
 from grampus.ledger.topics.packing import unpack_event
@@ -98,8 +98,6 @@ async def follow_topic(
     shared.backend.listeners.check_share(rights.caller.account, shared.notifier.streams)
     # Read once before the status is sent, because it can raise Compacted.
     page = await shared.backend.reads.query(read_kept_events, topics, after, PAGE)
-    if page is None:
-        raise VersionMismatch("listening to events needs the newest Grampus on every server")
     peer = "" if request.client is None else request.client.host
     host = shared.backend.find_client(peer, request.headers.raw)
     listed = shared.backend.listeners.listening(topics, name or "", rights.caller, host)

@@ -236,7 +236,7 @@ class ServiceAnswer(Answer):
 
 class ServiceDetailAnswer(ServiceAnswer):
     definition: dict[str, Any] = Field(description="The definition of the newest version.")
-    rollback: RollbackPlanAnswer | None = Field(description="Null before apply version 8.")
+    rollback: RollbackPlanAnswer = Field(description="What a rollback would do.")
     preflight: list[str] = Field(
         description="What the checks of `version` have found, or why there were none.",
         examples=[["it disagrees with churn@1 on 3 of 100 recorded requests"]],

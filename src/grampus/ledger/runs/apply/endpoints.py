@@ -1,7 +1,5 @@
 """Rules for endpoints: which worker can start one, what happens after the end of its attempt, and
 when the key with its address is deleted.
-
-Only definitions that need apply version 3 have endpoints, so these rules belong to that version.
 """
 
 from __future__ import annotations

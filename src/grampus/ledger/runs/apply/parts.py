@@ -1,20 +1,13 @@
 """Handler for runs that begin with a task in the middle of the graph. The tasks before it count as
-they ended in an earlier run. Since apply version 10, `reruns/` plans them; the rules in this file
-apply to older ledgers."""
+they ended in an earlier run. `reruns/` plans them."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from functools import partial
-from typing import NamedTuple
 
-from grampus.domain.flow.rules import TaskEnd
 from grampus.domain.reruns.selection import Selection
-from grampus.domain.run import TaskState
-from grampus.domain.workflow import Task
 from grampus.ledger.runs.apply import runs
 from grampus.ledger.runs.apply.control import planned_tick
-from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND, BY_RULE
 from grampus.ledger.runs.apply.progress import check_queue
 from grampus.ledger.runs.apply.reruns.starting import prepare_rerun
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
@@ -24,22 +17,8 @@ from grampus.ledger.runs.commands import Refusal, SubmitRun, SubmitTrialPart
 from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.later_runs import describe_later_run
-from grampus.storage.sqlite import Database
 
 _AnyPart = SubmitPart | SubmitTrialPart
-
-
-class _Earlier(NamedTuple):
-    """The outcome of a task in the earlier run."""
-
-    #: Index of the task in the graph of the earlier run.
-    there: int
-    end: TaskEnd
-    mark: str
-
-
-#: Stands for a task that the earlier run does not have.
-_NONE = _Earlier(-1, TaskEnd(TaskState.WAITING), "")
 
 
 def submit_part(tx: RunTransaction, command: SubmitPart) -> str | Refusal:
@@ -106,39 +85,4 @@ def _plan_part(tx: RunTransaction, command: _AnyPart, graph: Graph) -> runs.Part
     trial = command.run if isinstance(command, SubmitTrialPart) else None
     return prepare_rerun(
         tx, command.at, command.run, command.source, graph, selection, command.params, "", trial
-    )
-
-
-def reused_tasks(db: Database, source: str, before: Graph, graph: Graph, first: str) -> list[Task]:
-    """Returns the tasks whose results a run from `first` on would reuse, as `before`, the graph of
-    the run `source`, defines them."""
-    earlier = _outcomes(db, source, before, graph)
-    again = _tasks_to_run(graph, first, earlier)
-    return [before.tasks[each.there] for i, each in enumerate(earlier) if i not in again]
-
-
-def _outcomes(db: Database, source: str, before: Graph, graph: Graph) -> Sequence[_Earlier]:
-    rows = list(
-        db.query(
-            "SELECT state, started IS NOT NULL, mark FROM task_run WHERE run = ? ORDER BY idx",
-            (source,),
-        )
-    )
-    found = []
-    for task in graph.tasks:
-        index = before.index.get(task.name)
-        if index is None:
-            found.append(_NONE)
-            continue
-        state, started, mark = rows[index]
-        found.append(_Earlier(index, TaskEnd(TaskState(state), bool(started)), mark))
-    return found
-
-
-def _tasks_to_run(graph: Graph, first: str, earlier: Sequence[_Earlier]) -> set[int]:
-    return graph.rules.next_round(
-        [each.end for each in earlier],
-        lambda index: earlier[index].mark == BY_RULE,
-        [graph.index[first]],
-        by_hand={i for i, each in enumerate(earlier) if each.mark in (BY_HAND, BY_EDIT)},
     )

@@ -1,8 +1,4 @@
-"""Places in pools, which attempts hold from their start to their end.
-
-Only definitions that need apply version 5 name pools, so ledgers of older versions never execute
-this code.
-"""
+"""Places in pools, which attempts hold from their start to their end."""
 
 from __future__ import annotations
 

@@ -433,11 +433,10 @@ def _start_some_queued_runs(tx: RunTransaction, at: int, workflow: str, why: str
     if room <= 0:
         return False
     others, has_room, schedules = count_overlapping(tx, workflow, active), False, 0
-    free, values = (_SCHEDULE_IS_FREE, (workflow,))
     for run, alone in tx.db.query(
         "SELECT id, alone FROM run WHERE workflow = ? AND state = 'QUEUED'"
-        f" AND (alone != 1 OR ? = 0){free} ORDER BY priority DESC, seq LIMIT ?",
-        (workflow, others, *values, room),
+        f" AND (alone != 1 OR ? = 0){_SCHEDULE_IS_FREE} ORDER BY priority DESC, seq LIMIT ?",
+        (workflow, others, workflow, room),
     ):
         if (alone == ALONE_IN_WORKFLOW and others) or (alone == ALONE_IN_SCHEDULE and schedules):
             # The query counted this run towards LIMIT, so another one can start in its place.

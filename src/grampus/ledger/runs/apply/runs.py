@@ -214,10 +214,9 @@ def keep_package_lists(tx: RunTransaction, workflow: str, version: int) -> None:
 def cancel_oldest(tx: RunTransaction, at: int, workflow: str, newer: str) -> None:
     """Cancels the oldest active run of the workflow, without those that are being cancelled
     already. Used for the overlap policy `cancel_old`."""
-    only = NOT_BACKFILLED
     oldest = tx.db.value(
         "SELECT id FROM run WHERE workflow = ? AND state IN ('RUNNING', 'PAUSED')"
-        f" AND {only} ORDER BY seq LIMIT 1",
+        f" AND {NOT_BACKFILLED} ORDER BY seq LIMIT 1",
         (workflow,),
     )
     if oldest is not None:
@@ -329,39 +328,23 @@ def retain(tx: RunTransaction, command: Retain) -> list[str]:
     return runs
 
 
+#: The tables whose rows belong to a run, by their column `run`.
+_TABLES_OF_RUN = (
+    "attempt", "output", "task_run", "event", "work", "origin", "map", "map_items", "element",
+    "look", "sub_run", "passing", "run_window", "restart", "outcome", "run_warning", "cache_entry",
+    "output_expiry", "rerun", "rerun_child", "rerun_offer", "started_run", "airflow_input", "call",
+    "call_history", "airflow_ending", "airflow_skip", "run_callee", "called_run", "large_param",
+    "dataset_run", "atomic_run", "dataset_user", "dataset_left", "dataset_seen", "dataset_skip",
+    "partition_view", "task_selectors", "call_item", "partition_claim",
+)  # fmt: skip
+
+
 def _erase(tx: RunTransaction, at: int, run: str) -> None:
-    newer: tuple[str, ...] = ()
-    newer = ("work", "origin", "map", "map_items", "element", "look", "sub_run", "passing")
-    newer = (*newer, "run_window")
-    newer = (*newer, "restart", "outcome")
-    newer = (*newer, "run_warning", "cache_entry")
     drop_blob_refs_of_run(tx, run)
-    newer = (*newer, "output_expiry")
-    newer = (*newer, "rerun", "rerun_child", "rerun_offer", "started_run", "airflow_input")
-    newer = (*newer, "call", "call_history")
-    newer = (*newer, "airflow_ending", "airflow_skip")
-    newer = (*newer, "run_callee", "called_run")
-    newer = (*newer, "large_param")
     forget_run(tx, at, run)
     drop_drafts(tx, at, run)
-    newer = (
-        *newer,
-        "dataset_run",
-        "atomic_run",
-        "dataset_user",
-        "dataset_left",
-        "dataset_seen",
-    )
     drop_replaced_drafts(tx, at, run)
-    newer = (
-        *newer,
-        "dataset_skip",
-        "partition_view",
-        "task_selectors",
-        "call_item",
-        "partition_claim",
-    )
-    for table in ("attempt", "output", "task_run", "event", *newer):
+    for table in _TABLES_OF_RUN:
         tx.db.execute(f"DELETE FROM {table} WHERE run = ?", (run,))
     tx.db.execute("DELETE FROM run WHERE id = ?", (run,))
     tx.emit(RunDeleted, at=at, run=run, keep=False)

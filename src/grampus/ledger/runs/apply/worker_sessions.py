@@ -160,9 +160,9 @@ def _name_taken_text(old: OldSession, command: OpenWorkerSession) -> str:
 def _open(tx: RunTransaction, command: OpenWorkerSession) -> int:
     """Creates a worker session. It is draining if an admin drained the last one of that name."""
     db = tx.db
-    column = "draining AND NOT leaving"
     draining = db.value(
-        f"SELECT {column} FROM session WHERE name = ? ORDER BY id DESC LIMIT 1", (command.name,)
+        "SELECT draining AND NOT leaving FROM session WHERE name = ? ORDER BY id DESC LIMIT 1",
+        (command.name,),
     )
     db.execute(
         "INSERT INTO session (name, instance, machine, boot, folder, grp, slots, busy, next_n,"

@@ -1,4 +1,4 @@
-"""Finds the versions that the writers before a task have left. Needs apply version 12."""
+"""Finds the versions that the writers before a task have left."""
 
 from __future__ import annotations
 

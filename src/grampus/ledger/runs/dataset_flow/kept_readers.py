@@ -1,4 +1,4 @@
-"""Finds the results that a retry keeps although their snapshot is over. Needs apply version 13."""
+"""Finds the results that a retry keeps although their snapshot is over."""
 
 from __future__ import annotations
 

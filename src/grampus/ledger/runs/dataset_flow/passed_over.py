@@ -1,4 +1,4 @@
-"""Names the writes that a reader doesn't see, and may have wanted. Needs apply version 13.
+"""Names the writes that a reader doesn't see, and may have wanted.
 
 Nothing shows whether a write appends or replaces, so only later dates are passed over quietly.
 """

@@ -1,4 +1,4 @@
-"""Finds the version that stands for a date whose writer was skipped. Needs apply version 13.
+"""Finds the version that stands for a date whose writer was skipped.
 
 A skipped writer takes no turn, so in a backfill it can end before the dates ahead of it have
 written, or after those behind it have. Neither should change what its readers get.

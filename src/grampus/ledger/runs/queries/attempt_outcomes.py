@@ -28,11 +28,10 @@ def read_outcomes(db: Database, run: str, first: int, end: int) -> dict[tuple[in
         )
         for index, attempt, cause, blamed, usage, summary, files in rows
     }  # fmt: skip
-    newer = "process, transfers"
     for index, attempt, image, cache, source, startup, cold_reason, process, moved in db.query(
-        f"SELECT task, attempt, image, cache, cached_from, startup, cold_reason, {newer}"
+        "SELECT task, attempt, image, cache, cached_from, startup, cold_reason, process, transfers"
         " FROM attempt WHERE run = ? AND task >= ? AND task < ?"
-        f" AND (image != '' OR cache != '' OR startup OR coalesce({newer}) IS NOT NULL)",
+        " AND (image != '' OR cache != '' OR startup OR coalesce(process, transfers) IS NOT NULL)",
         (run, first, end),
     ):
         outcome = outcomes.get((index, attempt), Outcome())

@@ -72,8 +72,7 @@ def active_runs(db: Database, workflow: str) -> int:
 
 
 def count_backfill_runs(db: Database, workflow: str) -> int:
-    """Returns how many of the active runs of the workflow belong to backfills. Needs apply
-    version 5."""
+    """Returns how many of the active runs of the workflow belong to backfills."""
     if db.one("SELECT 1 FROM backfill WHERE open > 0 LIMIT 1") is None:
         return 0
     count: int = db.value(

@@ -1,4 +1,4 @@
-"""Finds the runs that lend their place to runs of earlier ticks, since apply version 8.
+"""Finds the runs that lend their place to runs of earlier ticks.
 
 A run that waits for an earlier tick of its own workflow, and has nothing else to do, must not keep
 the run of that tick in the queue. So it does not count for `max_active_runs`, `overlap` and the

@@ -104,8 +104,10 @@ def read_pools(queries: RunQueries) -> dict[str, PoolMeasures]:
 
 def read_held_datasets(queries: RunQueries) -> set[str]:
     """Returns the datasets whose real data a task is writing."""
-    sql = "SELECT name FROM dataset_writer WHERE trial = ''"
-    sql += " UNION SELECT name FROM partition_claim WHERE trial = '' AND state = 'held'"
+    sql = (
+        "SELECT name FROM dataset_writer WHERE trial = ''"
+        " UNION SELECT name FROM partition_claim WHERE trial = '' AND state = 'held'"
+    )
     return {name for (name,) in queries.database.query(sql)}
 
 

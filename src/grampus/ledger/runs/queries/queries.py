@@ -32,7 +32,7 @@ from grampus.ledger.runs.queries.run_list import (
     only_visible,
 )
 from grampus.ledger.runs.queries.run_status import read_run_status
-from grampus.ledger.runs.queries.run_views import RunViews
+from grampus.ledger.runs.queries.run_views import RUN_ROWS, RunViews
 from grampus.ledger.runs.queries.schedules import (
     has_event_starts_before,
     has_ticks_before,
@@ -79,6 +79,10 @@ from grampus.ledger.runs.views import (
 )
 from grampus.storage.sqlite import Database
 
+#: The SQL condition for the runs of general lists. Services and the workflows of Grampus itself
+#: don't end by themselves, and a run can have thousands of sub-runs, so they have their own lists.
+_LISTED = f"{NO_ENDPOINT} AND {NO_PARENT}"
+
 
 class RunQueries:
     """Queries over one read-only connection. An instance must not be used by two threads at
@@ -90,9 +94,7 @@ class RunQueries:
         """`outcomes` can be shared with other instances over the same ledger."""
         self._db = db
         self._graphs = graphs
-        self._run_views = RunViews(
-            db, graphs, OutcomeCache() if outcomes is None else outcomes, self.has_version
-        )
+        self._run_views = RunViews(db, graphs, OutcomeCache() if outcomes is None else outcomes)
         #: The apply version at the time of the last check.
         self._version = 0
 
@@ -113,50 +115,30 @@ class RunQueries:
             self._version = self._db.value("SELECT value FROM meta WHERE key = 'apply_version'")
         return self._version >= version
 
-    def _no_endpoint(self) -> str:
-        """Returns the SQL condition for runs that general lists contain. Runs of services and of
-        workflows of Grampus itself are excluded, because they do not end by themselves.
-        `services.queries` lists them, and so do lists of a single workflow."""
-        return NO_ENDPOINT
-
-    def _listed(self) -> str:
-        """Returns the same condition as `_no_endpoint`, and also excludes runs that tasks of other
-        runs have started: there can be thousands, and the list of sub-runs of a run shows them."""
-        more = f" AND {NO_PARENT}"
-        return f"{self._no_endpoint()}{more}"
-
-    def _current(self) -> str:
-        """Returns the SQL condition for runs that no rerun has replaced."""
-        return f"NOT {IS_REPLACED}"
-
-    def _trial(self) -> str:
-        """Returns the SQL expression that is true if a workflow version `v` is a trial."""
-        return "v.trial"
-
     def workflow(
         self, name: str, version: int | None = None, visible: Visible = ALL_NAMES
     ) -> WorkflowView | None:
         """Returns the given version of a workflow, or the newest one. Returns None for a deleted
         workflow, unless `version` is given, and for a version that is private to others."""
-        return read_workflow(self._db, self._graphs, self._trial(), name, version, visible)
+        return read_workflow(self._db, self._graphs, name, version, visible)
 
     def workflows(
         self, limit: int, after: str = "", visible: Visible = ALL_NAMES, labels: Labels = NO_LABELS
     ) -> list[WorkflowView]:
         """Returns the newest versions of workflows by name, beginning after the name `after`.
         Excludes services."""
-        return read_workflows(self._db, self._graphs, self._trial(), limit, after, visible, labels)
+        return read_workflows(self._db, self._graphs, limit, after, visible, labels)
 
     def versions(
         self, name: str, limit: int, before: int | None = None, visible: Visible = ALL_NAMES
     ) -> list[VersionView]:
         """Returns the versions of a workflow below `before`, the newest first. Includes versions of
         a deleted workflow."""
-        return read_versions(self._db, self._trial(), name, limit, before, visible)
+        return read_versions(self._db, name, limit, before, visible)
 
     def run(self, run: str) -> RunView | None:
         """Returns the run, or None."""
-        row = self._db.one(self._run_views.sql() + "WHERE id = ?", (run,))
+        row = self._db.one(RUN_ROWS + "WHERE id = ?", (run,))
         return None if row is None else self._run_views.read(row, {})
 
     def resolve_run(self, text: str, visible: Visible = ALL_NAMES) -> list[str]:
@@ -164,7 +146,7 @@ class RunQueries:
         beginning of an id, or `last` for the newest run."""
         if text == "last":
             rows = self._db.query(
-                f"SELECT id FROM run WHERE {self._listed()}{only_visible(visible)}"
+                f"SELECT id FROM run WHERE {_LISTED}{only_visible(visible)}"
                 " ORDER BY seq DESC LIMIT 1"
             )
         else:
@@ -181,9 +163,9 @@ class RunQueries:
         """Returns runs with a `seq` below `before`, the newest first. Excludes runs of services,
         and runs that tasks of other runs have started, unless `wanted` names their workflow or
         their parent."""
-        only = "" if wanted.workflow is not None else self._no_endpoint()
+        only = "" if wanted.workflow is not None else NO_ENDPOINT
         if only and wanted.parent is None and not wanted.has_sub_runs:
-            only = self._listed()
+            only = _LISTED
         if wanted.workflow is None:
             only += only_visible(wanted.visible)
         elif not wanted.visible.has(wanted.workflow):
@@ -193,15 +175,15 @@ class RunQueries:
         if wanted.labels:
             only = (only or "1") + only_labeled(wanted.labels, "workflow")
         if wanted.is_current:
-            only = f"{only or 1} AND {self._current()}"
-        rows = find_runs(self._db, self._run_views.sql(), wanted, limit, before, only)
+            only = f"{only or 1} AND NOT {IS_REPLACED}"
+        rows = find_runs(self._db, RUN_ROWS, wanted, limit, before, only)
         gates: dict[str, Gate] = {}
         return [self._run_views.read(row, gates) for row in rows]
 
     def overview(self, visible: Visible = ALL_NAMES) -> OverviewView:
         """Returns the current state of all workflows."""
         gates: dict[str, Gate] = {}
-        one_run = f"{self._run_views.sql()} WHERE id = ?"
+        one_run = f"{RUN_ROWS} WHERE id = ?"
         with self._db.transaction():
             return read_overview(
                 self._db,
@@ -217,7 +199,7 @@ class RunQueries:
         """Returns the states of the tasks of the newest runs, at most `limit`. Returns None if the
         workflow is not published and has no runs."""
         with self._db.transaction():
-            only = f"{self._current()} AND {visible.run_sql()}"
+            only = f"NOT {IS_REPLACED} AND {visible.run_sql()}"
             return read_grid(self._db, self._graphs, workflow, limit, only)
 
     def tasks(self, run: str) -> list[TaskView]:

@@ -30,8 +30,7 @@ LIMIT 1
 
 
 def read_retry_advice(db: Database, run: str, state: RunState) -> Reason | None:
-    """Returns the advice for a run, if it or one of its sub-runs was retried alone. Needs apply
-    version 5."""
+    """Returns the advice for a run, if it or one of its sub-runs was retried alone."""
     if state == RunState.FAILED:
         child = db.one(_RETRIED, (run,))
         if child is None:

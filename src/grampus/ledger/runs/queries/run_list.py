@@ -57,9 +57,9 @@ class RunFilter(Struct, frozen=True, kw_only=True):
 EVERY_RUN = RunFilter()
 
 
-#: SQL condition for runs of workflows without endpoints, from apply version 3 on.
+#: SQL condition for runs of workflows without endpoints.
 NO_ENDPOINT = "workflow NOT IN (SELECT name FROM workflow WHERE has_endpoint = 1)"
-#: SQL condition for runs that no task of another run has started, from apply version 5 on.
+#: SQL condition for runs that no task of another run has started.
 NO_PARENT = "NOT EXISTS (SELECT 1 FROM origin o JOIN run p ON p.id = o.owner WHERE o.run = run.id)"
 
 

@@ -4,7 +4,6 @@ tasks."""
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
 from typing import Any
 
 import msgspec
@@ -28,56 +27,30 @@ from grampus.ledger.runs.replacements import IS_REPLACED, newest_repair
 from grampus.ledger.runs.views import RunView, WarningView
 from grampus.storage.sqlite import Database
 
-_RUN = """
-SELECT id, seq, workflow, version, state, reason, params, priority, tick, created, started, ended,
-    tasks, alone, round,
-    (SELECT {trial} FROM workflow_version v
-        WHERE v.name = run.workflow AND v.version = run.version),
-    {deadlines}, {owner}, {edits}, {warned}, {replaced}
-    FROM run
-"""
-_WARNED = "EXISTS (SELECT 1 FROM run_warning w WHERE w.run = run.id)"
-#: The backfill or run to which the run belongs.
-_OWNER = "(SELECT owner FROM origin o WHERE o.run = run.id)"
-#: When the time limit of the run is reached, the next deadline of its workflow, and why the run was
-#: late.
-_RUN_DEADLINES = """
-    (SELECT due FROM run_deadline d WHERE d.run = run.id),
-    (SELECT moment FROM deadline m WHERE m.workflow = {name}),
-    (SELECT late FROM run_deadline d WHERE d.run = run.id)
-"""
 #: Full name of the schedule of a run if its workflow has several, otherwise the name of the
 #: workflow.
 _NAME = "coalesce((SELECT nullif(schedule, '') FROM origin o WHERE o.run = run.id), run.workflow)"
+#: The statement for the rows that `RunViews.read` expects. The caller appends its conditions.
+RUN_ROWS = f"""
+SELECT id, seq, workflow, version, state, reason, params, priority, tick, created, started, ended,
+    tasks, alone, round,
+    (SELECT trial FROM workflow_version v WHERE v.name = run.workflow AND v.version = run.version),
+    (SELECT due FROM run_deadline d WHERE d.run = run.id),
+    (SELECT moment FROM deadline m WHERE m.workflow = {_NAME}),
+    (SELECT late FROM run_deadline d WHERE d.run = run.id),
+    (SELECT owner FROM origin o WHERE o.run = run.id),
+    edits, EXISTS (SELECT 1 FROM run_warning w WHERE w.run = run.id), {IS_REPLACED}
+    FROM run
+"""
 
 
 class RunViews:
     """Creates views of runs, over the connection of a `RunQueries`."""
 
-    def __init__(
-        self,
-        db: Database,
-        graphs: GraphCache,
-        outcomes: OutcomeCache,
-        has_version: Callable[[int], bool],
-    ) -> None:
-        """`has_version` returns True if the ledger has the schema of an apply version."""
+    def __init__(self, db: Database, graphs: GraphCache, outcomes: OutcomeCache) -> None:
         self._db = db
         self._graphs = graphs
         self._outcomes = outcomes
-        self._has_version = has_version
-
-    def sql(self) -> str:
-        """Returns the statement for the rows that `read` expects, for the current schema. The
-        caller appends its conditions."""
-        return _RUN.format(
-            trial="v.trial",
-            deadlines=_RUN_DEADLINES.format(name=_NAME),
-            owner=_OWNER,
-            warned=_WARNED,
-            replaced=IS_REPLACED,
-            edits="edits",
-        )
 
     def read(self, row: tuple[Any, ...], gates: dict[str, Gate]) -> RunView:
         """Creates the view of a run. `gates` caches the gates of workflows and schedules between

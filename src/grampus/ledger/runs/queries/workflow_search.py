@@ -69,11 +69,10 @@ def search_workflows(
 ) -> SearchResult:
     """Returns the matches from `offset` on. Those whose name matches come first."""
     db, text = queries.database, search.text.strip().casefold()
-    listed = "w.has_endpoint = 0"
     rows = db.query(
         "SELECT w.name, w.paused, v.content FROM workflow w JOIN workflow_version v"
         " ON v.name = w.name AND v.version = w.version"
-        f" WHERE w.deleted = 0 AND {listed} AND {visible.sql('w.name')} ORDER BY w.name"
+        f" WHERE w.deleted = 0 AND w.has_endpoint = 0 AND {visible.sql('w.name')} ORDER BY w.name"
     )
     tags, owners, matches = Counter[str](), Counter[str](), []
     for name, paused, content in rows:

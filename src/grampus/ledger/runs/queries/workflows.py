@@ -13,18 +13,17 @@ from grampus.storage.sqlite import Database
 
 #: In microseconds.
 _BYTE_COST = 0.25
-#: `{trial}` is "v.trial", or "0" in a ledger without the schema of trials.
 _WORKFLOW = """
 SELECT w.name, v.version, w.paused, v.applied_at,
     (SELECT count(*) FROM run r WHERE r.workflow = w.name
         AND r.state IN ('QUEUED', 'RUNNING', 'PAUSED', 'CANCELLING')),
-    {trial}, length(v.content)
+    v.trial, length(v.content)
 FROM workflow w JOIN workflow_version v ON v.name = w.name
 """
 
 
 def read_workflow(
-    db: Database, graphs: GraphCache, trial: str, name: str, version: int | None, visible: Visible
+    db: Database, graphs: GraphCache, name: str, version: int | None, visible: Visible
 ) -> WorkflowView | None:
     """Returns the given version of a workflow, or the newest one. Returns None for a deleted
     workflow, unless `version` is given."""
@@ -32,26 +31,23 @@ def read_workflow(
         where, args = "WHERE w.name = ? AND w.deleted = 0 AND v.version = w.version", (name,)
     else:
         where, args = "WHERE w.name = ? AND v.version = ?", (name, version)  # type: ignore[assignment]
-    row = db.one(f"{_WORKFLOW.format(trial=trial)}{where} AND {visible.version_sql('v')}", args)
+    row = db.one(f"{_WORKFLOW}{where} AND {visible.version_sql('v')}", args)
     return None if row is None else _views(db, graphs, [row])[0]
 
 
 def read_workflows(
     db: Database,
     graphs: GraphCache,
-    trial: str,
     limit: int,
     after: str,
     visible: Visible,
     labels: Labels,
 ) -> list[WorkflowView]:
     """Returns the newest versions of workflows by name, beginning after the name `after`. Excludes
-    services if `services` is true, which requires their schema."""
-    only = " AND w.has_endpoint = 0"
-    only += f" AND {visible.sql('w.name')}{only_labeled(labels, 'w.name')}"
+    services."""
+    only = f" AND w.has_endpoint = 0 AND {visible.sql('w.name')}{only_labeled(labels, 'w.name')}"
     rows = db.query(
-        _WORKFLOW.format(trial=trial)
-        + f"WHERE w.deleted = 0 AND v.version = w.version AND w.name > ?{only}"
+        _WORKFLOW + f"WHERE w.deleted = 0 AND v.version = w.version AND w.name > ?{only}"
         " ORDER BY w.name LIMIT ?",
         (after, limit),
     )
@@ -59,12 +55,12 @@ def read_workflows(
 
 
 def read_versions(
-    db: Database, trial: str, name: str, limit: int, before: int | None, visible: Visible
+    db: Database, name: str, limit: int, before: int | None, visible: Visible
 ) -> list[VersionView]:
     """Returns the versions of a workflow below `before`, the newest first. Includes versions of a
     deleted workflow."""
     rows = db.query(
-        f"SELECT version, applied_at, {trial} FROM workflow_version v"
+        f"SELECT version, applied_at, v.trial FROM workflow_version v"
         f" WHERE name = ? AND version < ? AND {visible.version_sql('v')}"
         " ORDER BY version DESC LIMIT ?",
         (name, 2**62 if before is None else before, limit),

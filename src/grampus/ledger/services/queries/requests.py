@@ -14,9 +14,9 @@ from grampus.ledger.services.queries.views import Probation, RetiringReplica, Wa
 
 #: The newest version says how long replicas may take, so that a shorter `drain` applies at once.
 _RETIRING = """
-SELECT p.service, p.run, p.leaving, coalesce(s.version, p.version), {ends_for} FROM replica p
+SELECT p.service, p.run, p.leaving, coalesce(s.version, p.version), p.ends_for FROM replica p
 LEFT JOIN service s ON s.name = p.service
-WHERE p.leaving IS NOT NULL AND (p.stopping IS NULL OR {ends_for} IS NOT NULL) ORDER BY p.run
+WHERE p.leaving IS NOT NULL AND (p.stopping IS NULL OR p.ends_for IS NOT NULL) ORDER BY p.run
 """
 _WATCHED = """
 SELECT name, live, coalesce(errors, ''), iif(step, version, 0) FROM service
@@ -33,11 +33,8 @@ ORDER BY p.service, p.version
 
 def list_retiring(queries: RunQueries) -> list[RetiringReplica]:
     """Returns the replicas that get no new requests, and end after their open ones."""
-    ends_for = "p.ends_for"
     found = []
-    for name, run, since, version, why in queries.database.query(
-        _RETIRING.format(ends_for=ends_for)
-    ):
+    for name, run, since, version, why in queries.database.query(_RETIRING):
         graph = queries.graph(name, version)
         service = None if graph is None else graph.workflow.service
         drain = 0 if service is None else drain_time(service.drain, is_exclusive=service.exclusive)

@@ -19,8 +19,8 @@ from grampus.ledger.services.withdrawn.targets import (
 )
 
 
-def read_rollback_plan(queries: RunQueries, name: str) -> RollbackPlanView | None:
-    """Returns what a rollback of a service would do; None before apply version 8."""
+def read_rollback_plan(queries: RunQueries, name: str) -> RollbackPlanView:
+    """Returns what a rollback of a service would do."""
     ledger = Definitions.of(queries)
     with ledger.db.transaction():
         plan = plan_rollback(ledger, name)

@@ -1,7 +1,5 @@
 """Queries about services and endpoints. Run them with `RunReaders.query`, such as `await
 readers.query(read_service, "dashboard")`.
-
-They return nothing while the ledger is below the apply version of services.
 """
 
 from __future__ import annotations
@@ -53,7 +51,6 @@ SELECT name, version, live, replicas, stopped, updating, failing, applied_at, to
     step, step_since, paused, rejected, errors
 FROM service
 """
-#: Columns for `step` in these statements, and their replacement for ledgers without steps.
 #: `a` is the last attempt, `s` its worker, `b` the attempt before it.
 _REPLICA = """
 SELECT p.service, p.run, p.version, p.outdated, p.stopping, r.reason, r.created, t.state, t.reason,
@@ -69,21 +66,18 @@ LEFT JOIN session s ON s.id = a.session
 LEFT JOIN endpoint e ON e.session = a.session AND e.n = a.n
 LEFT JOIN attempt b ON b.run = p.run AND b.task = 0 AND b.attempt = t.attempt - 1
 """
+#: The last column is the step for replicas of the next version, or -1 if that was rejected.
 _ENDPOINT = """
 SELECT e.run, r.workflow, r.version, coalesce(p.version, r.version), r.params, s.name,
     s.silent IS NOT NULL, e.session, e.n, e.port, e.relay, a.token, coalesce(v.token_number, 0),
-    {step}
+    CASE WHEN p.version = v.version AND v.live NOT IN (0, v.version) THEN
+    CASE WHEN v.rejected IS NULL THEN v.step ELSE -1 END
+ELSE 0 END
 FROM endpoint e JOIN run r ON r.id = e.run JOIN session s ON s.id = e.session
 JOIN attempt a ON a.session = e.session AND a.n = e.n
 LEFT JOIN service v ON v.name = r.workflow
 LEFT JOIN replica p ON p.service = r.workflow AND p.run = e.run
-WHERE e.key IS NOT NULL {staying} ORDER BY e.session, e.n
-"""
-#: The step for replicas of the next version, or -1 if that version was rejected.
-_ENDPOINT_STEP = """
-CASE WHEN p.version = v.version AND v.live NOT IN (0, v.version) THEN
-    CASE WHEN v.rejected IS NULL THEN v.step ELSE -1 END
-ELSE 0 END
+WHERE e.key IS NOT NULL AND p.leaving IS NULL ORDER BY e.session, e.n
 """
 #: Also reads since when a replica of the next version answers.
 _ANSWERS_SINCE = """
@@ -158,9 +152,7 @@ def _rejections(queries: RunQueries) -> dict[str, str]:
 def list_endpoints(queries: RunQueries) -> list[EndpointView]:
     """Returns all endpoints that answer and are in use."""
     found = []
-    step_sql = _ENDPOINT_STEP
-    staying = "AND p.leaving IS NULL"
-    for row in queries.database.query(_ENDPOINT.format(step=step_sql, staying=staying)):
+    for row in queries.database.query(_ENDPOINT):
         (
             run, workflow, its_version, version, params, worker, silent, session, n, port, relay,
             token, number, step,

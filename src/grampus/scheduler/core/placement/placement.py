@@ -20,9 +20,6 @@ VERY_SHORT_ATTEMPT_MS, MAX_AHEAD_PER_SLOT = 15, 7
 #: Below this average, in ms, a worker that has got only elements of one list for a while gets this
 #: many per slot, but at most MAX_ELEMENTS_AHEAD, for which its queue has room.
 TINY_ATTEMPT_MS, ELEMENTS_AHEAD_PER_SLOT, MAX_ELEMENTS_AHEAD = 5, 31, 512
-#: The ledger allows that from this apply version on. A task that needs it, as by `reuse`, proves
-#: that the ledger has it.
-_ELEMENTS_AHEAD_VERSION = 8
 #: If the oldest attempt of a worker runs for longer than this, in ms, no attempt counts as short.
 MAX_SHORT_AGE_MS = 200
 
@@ -136,7 +133,7 @@ class WorkerCapacity:
             self.bookings.book(work)
             self.on_booked(self)
         elif isinstance(work, ReadyTask):
-            counts = work.index >= FIRST_ELEMENT and work.definitions >= _ELEMENTS_AHEAD_VERSION
+            counts = work.index >= FIRST_ELEMENT
             before, self._list = self._list, (work.run, task_index(work.index)) if counts else None
             is_same = counts and before == self._list
             self._elements_in_a_row = self._elements_in_a_row + 1 if is_same else 0

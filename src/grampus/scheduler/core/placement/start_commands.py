@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from grampus.domain.definition.feature_versions import PARTITION_VERSION
 from grampus.domain.flow.elements import task_index
-from grampus.ledger.apply_versions import PARTITION_VERSION
 from grampus.ledger.bookings.commands import Placed, StartBooked
 from grampus.ledger.runs.commands import StartAttempts
 from grampus.scheduler.core.inputs import ReadyTask

@@ -15,7 +15,6 @@ from grampus.domain.run import FINAL_RUN, TaskState
 from grampus.domain.service import holdout_workflow
 from grampus.domain.workflow import HOLDOUT_CALL, Python, Retry, Task, Workflow
 from grampus.errors import Refused
-from grampus.ledger.apply_versions import FINDINGS_VERSION
 from grampus.ledger.holdouts.commands import SubmitHoldoutRun
 from grampus.ledger.holdouts.queries import choose_group, run_key
 from grampus.ledger.proposer import Proposer
@@ -23,6 +22,7 @@ from grampus.ledger.runs.commands import CancelRun, Refusal, pack_definition
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.services.queries.preflights import Revision, find_keyed_run
+from grampus.ledger.versions import OLDEST_APPLIED
 from grampus.scheduler.core.inputs import RETRYABLE_CODES
 from grampus.scheduler.proposing import propose_or_refuse
 from grampus.server.preflight.calls import ReadBlob
@@ -109,7 +109,7 @@ class HoldoutRuns:
         )
         packed = pack_definition(workflow.content())
         command = SubmitHoldoutRun(
-            now, run, workflow.name, FINDINGS_VERSION, packed, b"{}", key, 0, now, model
+            now, run, workflow.name, OLDEST_APPLIED, packed, b"{}", key, 0, now, model
         )
         (answer,) = await propose_or_refuse(self.proposer, [command], INTERVAL_S)
         if isinstance(answer, Refusal) and answer.code not in RETRYABLE_CODES:

@@ -1,1 +1,1 @@
-"""The rules for attempts of booked tasks, which belong to apply version 8."""
+"""The rules for attempts of booked tasks."""

@@ -1,1 +1,1 @@
-"""What runs and attempts do to datasets. Only definitions of apply version 11 have any."""
+"""What runs and attempts do to datasets."""

@@ -1,4 +1,4 @@
-"""Records which versions a date hands on to its dependents. Needs apply version 12."""
+"""Records which versions a date hands on to its dependents."""
 
 from __future__ import annotations
 
@@ -48,8 +48,7 @@ def hand_on(
     """Records the versions behind the success of `used`, which is a run's workflow or task.
     With `as_whole`, it is any part of an atomic run, and gets all that this has published."""
     db, task = tx.db, "" if as_whole else used.partition("/")[2]
-    any_row = _ANY_DATASET + _OR_SKIP
-    if not db.one(f"{any_row} LIMIT 1"):
+    if not db.one(f"{_ANY_DATASET}{_OR_SKIP} LIMIT 1"):
         return
     earlier = _read_own(tx, used, tick)
     reloads = db.query(_RELOADED, (used, tick, workflow_of(used))) if earlier else []

@@ -1,4 +1,4 @@
-"""Records which versions tasks leave for those after them. Needs apply version 12."""
+"""Records which versions tasks leave for those after them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Adds the versions of partitioned datasets. Needs apply version 13.
+"""Adds the versions of partitioned datasets.
 
 A commit only touches the rows of its own partitions. Their blobs were recorded before, in pieces.
 """

@@ -1,4 +1,4 @@
-"""Reads the changes that came in pieces, and checks an attempt's. Needs apply version 13."""
+"""Reads the changes that came in pieces, and checks an attempt's."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Begins, publishes and drops the drafts of atomic runs. Needs apply version 12."""
+"""Begins, publishes and drops the drafts of atomic runs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Records the base of a writer that ends without having written. Needs apply version 13."""
+"""Records the base of a writer that ends without having written."""
 
 from __future__ import annotations
 

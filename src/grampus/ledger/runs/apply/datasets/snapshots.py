@@ -1,4 +1,4 @@
-"""Gives the readers that could have started together one snapshot. Needs apply version 13.
+"""Gives the readers that could have started together one snapshot.
 
 When a reader starts, the versions of all others that wait for no task are selected too. A reader
 that still waits for one isn't among them, because that task may be waiting for new data.

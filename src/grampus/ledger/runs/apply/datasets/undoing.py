@@ -1,4 +1,4 @@
-"""Marks the dates whose writes are no longer part of a dataset. Needs apply version 12.
+"""Marks the dates whose writes are no longer part of a dataset.
 
 The mark is a stale link from each undone writer to the dataset. So such a date is outdated like any
 other, and so are its dependents.
@@ -23,7 +23,7 @@ WHERE t.tick = t.date AND instr(t.used || '/', t.workflow || '/') = 1 AND (l.idx
 AND (EXISTS (SELECT 1 FROM data WHERE name = t.used AND tick = t.date)
     OR EXISTS (SELECT 1 FROM run_tick WHERE run = t.run))
 """
-#: What a date's own run has left, since apply version 13.
+#: What a date's own run has left.
 _OWN_VERSION = f"coalesce(t.before_reload, iif(t.top = '{SKIPPED}', 0, t.version))"
 _MARK = "INSERT OR IGNORE INTO tick_link VALUES (?1, ?2, ?3, ?4, ?5, ?2, ?2, ?6)"
 _KEY = "name, tick, schedule, via, used"

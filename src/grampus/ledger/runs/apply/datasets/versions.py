@@ -87,8 +87,10 @@ def insert_version(
 
 
 def _end_partitions(tx: RunTransaction, last: VersionKey) -> None:
-    sql = "UPDATE dataset_partition SET last = ?3 WHERE name = ?1 AND line = ?2"
-    tx.db.execute(f"{sql} AND last IS NULL", last)
+    tx.db.execute(
+        "UPDATE dataset_partition SET last = ?3 WHERE name = ?1 AND line = ?2 AND last IS NULL",
+        last,
+    )
 
 
 def _forget_partitions(tx: RunTransaction, name: str, line: str, versions: Collection[int]) -> None:

@@ -1,1 +1,1 @@
-"""Creates runs that reuse the results of an earlier run, since apply version 10."""
+"""Creates runs that reuse the results of an earlier run."""

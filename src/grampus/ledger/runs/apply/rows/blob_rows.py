@@ -1,4 +1,4 @@
-"""Records the blobs that a run needs besides its outputs. Needs apply version 9.
+"""Records the blobs that a run needs besides its outputs.
 
 The servers repair and back up a blob for as long as it has a reference, and delete it afterwards.
 """

@@ -1,4 +1,4 @@
-"""The stages of events that have no run yet, and the runs of their groups. Needs apply version 13.
+"""The stages of events that have no run yet, and the runs of their groups.
 
 Only the oldest unfinished event of a group can start a run. The others are held outside the queue
 of runs, so a stuck group costs the other groups nothing.

@@ -1,4 +1,4 @@
-"""Links the tasks of a rerun to their earlier sub-runs. Needs apply version 10."""
+"""Links the tasks of a rerun to their earlier sub-runs."""
 
 from __future__ import annotations
 

@@ -47,12 +47,12 @@ class RunRow(NamedTuple):
 
 
 _COLUMNS = "id, workflow, version, state, priority, remaining, failed, expired"
-_RUN_5 = f"SELECT {_COLUMNS}, ruled, hard FROM run WHERE id = ?"
+_RUN = f"SELECT {_COLUMNS}, ruled, hard FROM run WHERE id = ?"
 
 
 def read_run(tx: RunTransaction, run: str) -> RunRow | None:
     """Reads a run; None if there is no such run."""
-    row = tx.db.one(_RUN_5, (run,))
+    row = tx.db.one(_RUN, (run,))
     if row is None:
         return None
     id, workflow, version, state, priority, remaining, *flags = row
@@ -180,12 +180,10 @@ def emit_ready(
         state=state, group=task.group, slots=task.slots, priority=row.priority + task.priority,
         reason=reason, longest=longest_wait(task), again=again,
         endpoint=graph.endpoints.get(index, UNSET), spark=task.spark or UNSET,
-        notebook=(task_index(index) in graph.notebooks)
-        or UNSET,
+        notebook=(task_index(index) in graph.notebooks) or UNSET,
         environment=graph.environment_of(index, row.id) or UNSET,
         secrets=bool(graph.secrets_of(index).names) or UNSET,
-        definitions=definitions_for(tx.db, graph, row.id, index)
-        or UNSET,
+        definitions=definitions_for(tx.db, graph, row.id, index) or UNSET,
         needs=graph.needs_of(index) or UNSET,
         because=because, looking=graph.is_looking(index) or UNSET, not_yet=not_yet or UNSET,
         pool=task.pool or UNSET,

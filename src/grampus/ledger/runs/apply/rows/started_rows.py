@@ -1,5 +1,5 @@
-"""Records the runs that a task has started through the API or with an event, since apply version
-10. Sub-runs aren't among them, because they belong to their parents."""
+"""Records the runs that a task has started through the API or with an event. Sub-runs aren't among
+them, because they belong to their parents."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Writes the warnings of runs. Needs apply version 9."""
+"""Writes the warnings of runs."""
 
 from __future__ import annotations
 

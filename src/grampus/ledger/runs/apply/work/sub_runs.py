@@ -85,7 +85,7 @@ def begin_sub_run(
         if child.state == RunState.FAILED:
             retry = RetryRun(at, child.id, "", f"run {row.id}")
             answer = retry_run(
-                tx, retry, owned=True, trial=_is_tried(tx, child.workflow, child.version)
+                tx, retry, owned=True, trial=is_trial(tx, child.workflow, child.version)
             )
             if isinstance(answer, Refusal):
                 _fail(tx, at, row.id, index, answer.reason)
@@ -104,7 +104,7 @@ def begin_sub_run(
 def _refuse(tx: RunTransaction, row: RunRow, name: str, version: int) -> str:
     """Returns why a run must not start a run of this workflow, or ""."""
     is_deleted = tx.db.value("SELECT deleted FROM workflow WHERE name = ?", (name,)) != 0
-    if is_deleted and not _is_tried(tx, name, version):
+    if is_deleted and not is_trial(tx, name, version):
         return f"there is no workflow {name}: apply it first"
     if tx.graph(name, version).endpoints:
         return f"{name} is a service, and not started by a task"
@@ -149,7 +149,7 @@ def _create(
     submit = SubmitRun(at, id, name, start.version, params, request, priority, tick)
     create_run(
         tx, submit, callee, check_queue(tx, name).reason, part=part,
-        owner=(row.id, graph.label(index)), trial=_is_tried(tx, name, start.version),
+        owner=(row.id, graph.label(index)), trial=is_trial(tx, name, start.version),
     )  # fmt: skip
 
 
@@ -166,10 +166,6 @@ def _record_call(tx: RunTransaction, caller: str, run: str, given: bytes) -> byt
         (run, caller),
     )
     return msgspec.json.encode(params)
-
-
-def _is_tried(tx: RunTransaction, name: str, version: int) -> bool:
-    return is_trial(tx, name, version)
 
 
 def _new_id(tx: RunTransaction, run: str, index: int) -> str:

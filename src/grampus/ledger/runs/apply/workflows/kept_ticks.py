@@ -1,6 +1,6 @@
 """Keeps a follower's ticks that come from events, if a pause or an error stops them.
 
-No schedule plans such a tick, so a backfill wouldn't find it. Needs apply version 13.
+No schedule plans such a tick, so a backfill wouldn't find it.
 """
 
 from __future__ import annotations

@@ -26,7 +26,6 @@ SELECT version, deleted FROM workflow w WHERE name = ?1 AND (deleted = 0 OR (
 
 
 def check_origin(tx: RunTransaction, workflow: Workflow) -> Refusal | None:
-    """Only definitions of apply version 12 and later have an origin."""
     if not workflow.imported_from:
         return None
     for name in filter(None, (workflow.name, workflow.renamed_from)):

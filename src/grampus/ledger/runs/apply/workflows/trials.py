@@ -14,7 +14,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from grampus.domain.workflow import read_workflow
 from grampus.ledger.runs.apply import control, runs
 from grampus.ledger.runs.apply.overlap import CAN_OVERLAP
 from grampus.ledger.runs.apply.progress import check_queue
@@ -37,7 +36,7 @@ from grampus.ledger.runs.commands import (
 )
 from grampus.ledger.runs.file_dates import date_version
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.graph_cache import make_graph
+from grampus.ledger.runs.graph_cache import make_graph, read_definition
 
 
 def submit_trial(
@@ -52,7 +51,7 @@ def submit_trial(
     if refusal := check_needed_version(tx, command.needs):
         return refusal
     content = unpack_definition(command.packed)
-    workflow = read_workflow(content)
+    workflow = read_definition(content)
     if workflow.name != command.workflow:
         return Refusal("conflict", f"the definition is not of {command.workflow!r}")
     part = None if plan_part is None else plan_part(make_graph(workflow))
@@ -153,8 +152,10 @@ def stored_version(tx: RunTransaction, command: SubmitTrial) -> int | None:
 
 def _versions_of(tx: RunTransaction, run: str) -> list[tuple[str, int]]:
     """Returns the version of a run, and those that it can call."""
-    sql = "SELECT workflow, version FROM run WHERE id = ?1"
-    sql += " UNION ALL SELECT callee, callee_version FROM run_callee WHERE run = ?1"
+    sql = (
+        "SELECT workflow, version FROM run WHERE id = ?1"
+        " UNION ALL SELECT callee, callee_version FROM run_callee WHERE run = ?1"
+    )
     return list(tx.db.query(sql, (run,)))
 
 

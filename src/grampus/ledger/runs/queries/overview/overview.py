@@ -55,9 +55,8 @@ ORDER BY next_tick LIMIT ?
 def read_overview(
     db: Database, graphs: GraphCache, read_run: Callable[[str], RunView], visible: Visible
 ) -> OverviewView:
-    """Returns the overview, without services. `read_run` returns the view of the run with an id.
-    The flags are true if the ledger has the schema for these features."""
-    listed = f"{'has_endpoint = 0'} AND {visible.sql('name')}"
+    """Returns the overview, without services. `read_run` returns the view of the run with an id."""
+    listed = f"has_endpoint = 0 AND {visible.sql('name')}"
     workflows, more = _workflows(db, read_run, listed, visible)
     workflows = tuple(replace(each, **asdict(read_labels(db, each.name))) for each in workflows)
     only = NO_ENDPOINT + only_visible(visible)

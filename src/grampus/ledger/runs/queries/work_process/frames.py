@@ -9,11 +9,11 @@ import sys
 from enum import IntEnum
 from typing import Any
 
-from grampus.ledger import apply_versions
+from grampus.ledger import versions
 
 #: The newest apply version names a release. A later release's process may get a server's frames, so
 #: its arguments, `HEADER` and `Kind.ERROR` have to stay as they are.
-RELEASE = str(max(each for name, each in vars(apply_versions).items() if name.endswith("_VERSION")))
+RELEASE = str(versions.NEWEST)
 #: A frame's kind, and the length of what follows.
 HEADER = struct.Struct("!BQ")
 

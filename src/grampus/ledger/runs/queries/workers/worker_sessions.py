@@ -53,14 +53,11 @@ def present_workers(db: Database) -> list[str]:
 
 
 def read_workers(db: Database) -> list[WorkerView]:
-    """Returns the newest session of each worker name. `has_endpoints` is true if the ledger has the
-    schema of services, and `forgets` if it has that of ephemeral workers."""
-    listed = "WHERE forgotten = 0"
-    endpoints = "running_endpoints"
+    """Returns the newest session of each worker name."""
     rows = db.query(
         "SELECT id, name, grp, slots, min(busy, slots), ended, opened, silent, draining,"
-        f" {endpoints} FROM session WHERE id IN"
-        f" (SELECT max(id) FROM session {listed} GROUP BY name) ORDER BY name LIMIT 10000"
+        " running_endpoints FROM session WHERE id IN"
+        " (SELECT max(id) FROM session WHERE forgotten = 0 GROUP BY name) ORDER BY name LIMIT 10000"
     )
     return [
         WorkerView(
