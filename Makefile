@@ -47,9 +47,10 @@ format: $(DEV)
 	@$(BIN)/ruff check --fix .
 	@$(BIN)/ruff format .
 
-## check style, imports, types, and the list of hooks in users' processes
+## check style, imports, types, old apply versions, and the list of hooks in users' processes
 lint: style
 	@$(BIN)/python scripts/check_hooks.py
+	@$(BIN)/python scripts/check_versions.py
 	@$(BIN)/lint-imports --no-cache
 	@$(BIN)/mypy
 
