@@ -52,9 +52,9 @@ from grampus.domain.workflow import (
 )
 from grampus.errors import InvalidInput, UsageError
 from grampus.sdk.changes.dynamic_checks import DynamicChecks
+from grampus.sdk.checkout.project_format import check_format
 from grampus.sdk.context import LOCAL, Context, Secrets, at_tick
 from grampus.sdk.dynamic.local_history import drive_here
-from grampus.sdk.loading.project.file import read_project_file
 from grampus.sdk.local_run.answers import Answers, answer_of, check_answers
 from grampus.sdk.local_run.command import CommandFailed as CommandFailed
 from grampus.sdk.local_run.command import output_file
@@ -178,8 +178,8 @@ def run_local(
     called = called or SubRun(resolve_params(workflow.params, given, window.scope()), {})
     run = LocalRun(called.params, {} if outputs is None else outputs)
     folder = Path(os.path.abspath(flow.source)).parent
-    if (root := project_of(folder)) and not isinstance(tick, Window):
-        read_project_file(root)  # Refuses what a deployment would.
+    if root := project_of(folder):
+        check_format(root)
     with (
         in_project(root, flow.source, traced.include) if root else nullcontext(),
         local_secrets(workflow, secrets or {}, connections or {}) as values,

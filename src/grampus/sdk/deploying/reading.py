@@ -13,11 +13,12 @@ import msgspec
 from grampus.domain.definition.origin import SOURCE_FORMAT, SOURCE_NAME
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.errors import MAX_PROBLEMS, InvalidInput, Problem, UsageError
+from grampus.sdk.checkout.project_format import UPGRADE
 from grampus.sdk.deploying.airflow.file import read_airflow_file
 from grampus.sdk.loading.dag_files import AIRFLOW_FILE, advice_for, has_airflow_file, is_dag_file
 from grampus.sdk.loading.load import DECLARES_NOTHING, finish, load_file
 from grampus.sdk.loading.loaded import Loaded
-from grampus.sdk.loading.project.file import UPGRADE, ProjectFile, read_project_file
+from grampus.sdk.loading.project.file import ProjectFile, read_project_file
 from grampus.sdk.loading.project.tree import Project
 from grampus.system.project_root import PROJECT_FILE, find_root, is_project
 from grampus.system.text_files import display_path

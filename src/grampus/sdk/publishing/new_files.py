@@ -11,26 +11,47 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 import msgspec
+from msgspec import Struct
 
 from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.workflow import Notebook, Python, Workflow, read_workflow
 from grampus.errors import Forbidden, NotFound, Refused
+from grampus.sdk.answers import WorkflowInfo
 from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.loading.missing_code import files_of
 from grampus.system.portable import relative_name
 from grampus.system.project_root import PROJECT_FILE
 
-if TYPE_CHECKING:
-    from grampus.sdk.publishing.server import Member, Server
-
 _MAX_LISTED = 100
 
 
+class Member(Struct):
+    name: str
+    file: str
+    bundle: str | None
+
+
+class Source(Struct):
+    """What a project has deployed."""
+
+    number: int
+    commit: str
+    members: list[Member]
+
+
+class Deployed(Protocol):
+    """The requests of `Server` that tell what a project has sent."""
+
+    def source(self, name: str) -> Source: ...
+    def find_workflow(self, name: str) -> WorkflowInfo | None: ...
+    def bundle_files(self, hash: str) -> list[str]: ...
+
+
 def find_new_files(
-    server: Server, root: Path, members: Sequence[Member], loaded: Sequence[Loaded]
+    server: Deployed, root: Path, members: Sequence[Member], loaded: Sequence[Loaded]
 ) -> list[str]:
     """Returns the files of `loaded` that the `members` of its project didn't get. Returns none for
     a project that has never been deployed, or that ships whole already."""
@@ -84,7 +105,7 @@ def refuse_new_files(names: Sequence[str]) -> None:
         raise Refused(f"{describe_new_files(names)}. {text}\nnothing was uploaded")
 
 
-def check_unconfirmed(server: Server, loaded: Sequence[Loaded]) -> None:
+def check_unconfirmed(server: Deployed, loaded: Sequence[Loaded]) -> None:
     """Raises Refused if single workflows of a project would upload what its deployment has to ask
     about."""
     for project in dict.fromkeys(each.project for each in loaded if each.project):

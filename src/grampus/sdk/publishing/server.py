@@ -21,7 +21,7 @@ from grampus.sdk.http.documents import API, Documents
 from grampus.sdk.http.naming import segment
 from grampus.sdk.http.versions import UPGRADE, cluster_version, needing
 from grampus.sdk.loading.loaded import Loaded
-from grampus.sdk.publishing.new_files import check_unconfirmed
+from grampus.sdk.publishing.new_files import Source, check_unconfirmed
 from grampus.sdk.publishing.refusals import NOTHING, refusal, with_outcome
 
 
@@ -31,20 +31,6 @@ class _AllApplied(Struct):
 
 class _Bundle(Struct):
     files: list[str]
-
-
-class Member(Struct):
-    name: str
-    file: str
-    bundle: str | None
-
-
-class Source(Struct):
-    """What a project has deployed."""
-
-    number: int
-    commit: str
-    members: list[Member]
 
 
 def needing_features(api: Documents, workflow: Workflow) -> AbstractContextManager[None]:

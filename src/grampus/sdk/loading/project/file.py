@@ -15,6 +15,7 @@ from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.validation.locations import Locations, with_location
 from grampus.errors import InvalidInput, Problem
 from grampus.sdk.checkout.mistyped_patterns import mistyped_patterns
+from grampus.sdk.checkout.project_format import describe_other_format
 from grampus.sdk.loading.yaml.nodes import read_documents
 from grampus.system.project_root import PROJECT_FILE
 from grampus.system.text_files import decode_text, display_path
@@ -32,17 +33,6 @@ _RULE = {
 #: The fields with patterns as in a `.gitignore`.
 _PATTERNS = ("exclude", "scratch")
 _LISTS = ("on", "tags", "owners")
-_NEW_RULES = (
-    "Each date must then name its own partitions in `reads`, or read `NAME@latest`, and a run by"
-    " hand needs --tick to reload a date. `grampus workflow validate .` lists what to change"
-)
-#: The steps for a project without `format`, which sent only the files that its workflows named.
-UPGRADE = (
-    f"add the lines `format: 3` and `workflows: [FOLDER, ...]` to {PROJECT_FILE}. Grampus imports"
-    " every Python file in those folders. Workers get all files that git doesn't ignore, so list"
-    " private and large ones under `exclude`, where `*` no longer matches `/`. Paths in tasks,"
-    f" `include` and `requires` must start at the project's root. {_NEW_RULES}"
-)
 
 
 class ProjectFile(Struct, frozen=True):
@@ -149,14 +139,8 @@ def _check_format(fields: dict[str, Any], with_dags: bool) -> Iterator[Problem]:
     number = fields.get("format")
     if with_dags and not fields.get("workflows") and number in (None, 3):
         return
-    if number is None:
-        yield Problem(f"is missing: {UPGRADE}", field="format")
-    elif number == 1:
-        yield Problem(f"1 is no longer supported: remove it, and {UPGRADE}", field="format")
-    elif number == 2:
-        yield Problem(f"2 is no longer supported: write `format: 3`. {_NEW_RULES}", field="format")
-    elif type(number) is not int or number != 3:
-        yield Problem("is not a known format", field="format", found=repr(number), allowed="3")
+    if type(number) is not int or number != 3:
+        yield Problem(describe_other_format("" if number is None else repr(number)), field="format")
     elif not fields.get("workflows"):
         text = "needs the folders or files to import: add a line such as `workflows: [workflows]`"
         yield Problem(text, field="format")
