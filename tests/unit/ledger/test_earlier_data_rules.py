@@ -13,12 +13,22 @@ from grampus.api.definitions.dated_reads import check_dated_reads
 from grampus.api.requests.runs_by_hand import check_run_by_hand
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.templates.template import escape
-from grampus.domain.workflow import Param, Python, Schedule, StartWorkflow, Task, Wait, Workflow
+from grampus.domain.workflow import (
+    RESULT_CALL,
+    Param,
+    Python,
+    Schedule,
+    StartWorkflow,
+    Task,
+    Wait,
+    Workflow,
+)
 from grampus.errors import Refused
 from grampus.ledger.datasets.earlier_workflows import judge_earlier, list_earlier_users
 from grampus.ledger.lineage.partitions import read_source_versions
 from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.runs.queries.windows import newest_version
+from grampus.ledger.runs.queries.work.dated_reads import refuse_at_start
 from grampus.scheduler.workers.given_datasets import may_get_many, read_assigned
 from tests.support.worlds.datasets_site import reader, writer
 from tests.support.worlds.table_site import TODAY, TableSite, reads, writes
@@ -91,6 +101,37 @@ def test_an_ambiguous_read_fails_even_if_its_task_was_ready(site, task):
     assert may_get_many(site.queries(), site.graph_of(run), run, 0)
     assert "sales@latest" in problems_of(site, newest_version(site.queries(), "report"))
     assert judge_earlier(site.queries(), "report").severity == "error"
+
+
+DATE = ["typed", ["value", "{{ params.date }}"], ["class", "datetime:date"]]
+
+
+@pytest.mark.parametrize(
+    ("value", "spec", "passes"),
+    [
+        (["value", "{{ params.date }}"], "", True),
+        (DATE, "", True),
+        (DATE, "%Y%m%d", True),
+        (DATE, "%Y-%m", False),
+        (["value", "{{ params.date }}"], ".7", False),
+        (["sub", DATE, ["timedelta", ["value", 1], ["value", 0], ["value", 0]]], "", False),
+    ],
+)
+def test_a_date_in_an_f_string_still_names_its_own_partition(site, value, spec, passes):
+    """These are the tasks that 0.7 has added for `f"sales/day={date:SPEC}"`."""
+    tree = ["at", "flow.py:7", ["format", value, ["value", spec]]]
+    added = Task("report_reads", Python(RESULT_CALL, {"value": tree}, computed=("value",)))
+    task = reads("day={{ tasks.report_reads.output }}", after=(added.name,))
+    params = (Param("date", type="date", default="{{ tick.date }}"),)
+    site.publish("report", added, task, **FOLLOWER | {"params": params})
+    load(site, 1)
+    upgrade(site)
+    run = site.start("report", 1)
+    reason = refuse_at_start(site.queries(), site.graph_of(run), run, 1)
+    assert (not reason, judge_earlier(site.queries(), "report").severity) == (
+        passes,
+        "warning" if passes else "error",
+    )
 
 
 @pytest.mark.parametrize("order_only", [False, True])
