@@ -18,10 +18,11 @@ from tests.promises.test_folders import alone, migration, site, unpack  # noqa: 
 from tests.support.processes.node import Ground, until
 
 RELEASES = sorted(file.parent.name for file in Path(__file__).parent.glob("*/node-tail.tar.xz"))
-pytestmark = [
-    pytest.mark.rotates("release", always=[NEWEST]),
-    pytest.mark.parametrize("release", RELEASES),
-]
+
+
+def for_each_release(test):
+    rotating = pytest.mark.rotates("release", always=[NEWEST])(test)
+    return pytest.mark.parametrize("release", RELEASES)(rotating)
 
 
 def applied_and_logged(folder):
@@ -55,6 +56,7 @@ def check_nobody_migrates_alone(cluster):
     assert [applied_and_logged(cluster.folder_of(name)) for name in "ab"] == before
 
 
+@for_each_release
 def test_a_node_applies_the_tail_of_its_log(release, tmp_path):
     unpack(release, "node-tail", tmp_path / "measured")
     applied, logged = applied_and_logged(tmp_path / "measured/node")
@@ -68,6 +70,7 @@ def test_a_node_applies_the_tail_of_its_log(release, tmp_path):
 
 
 @pytest.mark.raft
+@for_each_release
 def test_servers_that_stopped_at_different_indexes_catch_up(release, site):  # noqa: F811
     unpack(release, "cluster-tails", site.folder / "measured")
     (a, a_log), (b, b_log), (c, c_log) = (
@@ -97,3 +100,16 @@ def test_servers_that_stopped_at_different_indexes_catch_up(release, site):  # n
     if migration(release):
         assert [x for x in "abc" if "is migrated" in site.servers[x].said()] == ["a"]
         assert len(list(site.folder.glob("[abc]/before-upgrade/ledger/ledger.db"))) == 3
+
+
+@pytest.mark.raft
+def test_the_only_survivor_of_an_old_cluster_is_recovered_with_its_tail(site):  # noqa: F811
+    unpack("09e5bd9", "cluster-tails", site.folder)
+    listen_at(site, int((site.folder / "port").read_text()))
+    site.env["GRAMPUS_RETENTION"] = "3650d"
+    done = site.cli("cluster", "recover", "--data", str(site.folder_of("b")), "--no-hold", "--yes")
+    assert done.returncode == 0, done.stderr
+    site.launch("b").ready(pattern=READY)
+    with site.client(60, servers="b") as client:
+        check_rounds(client)
+    assert "recovered without this server" in site.launch("a", "--migrate").ended()[1]

@@ -49,9 +49,9 @@ async def migrate_ledger(
     if not members.servers:  # It has joined, and its ledger is still empty.
         migrate_node(config.data, Disk())
         return None
-    migrate = partial(asyncio.to_thread, migrate_server, generation, header, Disk())
+    migrate = partial(migrate_server, generation, header, Disk())
     if not header.is_old or len(members.servers) == 1:
-        raise await migrate()
+        raise await asyncio.to_thread(migrate)
     release = release_of(header.apply_version)
     if not config.migrate:
         raise FolderError(
@@ -65,7 +65,7 @@ async def migrate_ledger(
         await listener.start(config.listen.host, config.listen.node_port)
         try:
             if await _wait_for_choice(identity, members, rank, waits) is Step.MIGRATE:
-                raise await migrate()
+                raise await asyncio.to_thread(migrate)
         finally:
             clear_cancellation()
             await listener.close()

@@ -4,7 +4,7 @@ from itertools import product
 
 import pytest
 
-from grampus.consensus.members import LEFT_BEHIND, NotMember
+from grampus.consensus.members import REMOVED, NotMember
 from grampus.domain.cluster.member import Member
 from grampus.errors import VersionMismatch
 from grampus.protocol import Goodbye, LedgerRank, Vitals, Welcome
@@ -53,8 +53,10 @@ def test_a_server_without_a_ledger_is_neither_a_source_nor_an_obstacle(answer):
     assert next_step(HIGH, {B: waiting(LOW), C: answer}, NEWEST) is Step.MIGRATE
 
 
-def test_a_running_earlier_release_and_a_recovered_cluster_end_the_wait():
+def test_a_running_earlier_release_and_a_cluster_without_this_server_end_the_wait():
     with pytest.raises(VersionMismatch, match="still runs on c"):
         next_step(HIGH, {B: None, C: running(NEWEST - 1)}, NEWEST)
     with pytest.raises(NotMember, match="recovered without this server"):
-        next_step(HIGH, {B: None, C: Goodbye(LEFT_BEHIND)}, NEWEST)
+        next_step(HIGH, {B: None, C: Goodbye("no", "wrong-history")}, NEWEST)
+    with pytest.raises(NotMember, match="was removed"):
+        next_step(HIGH, {B: None, C: Goodbye(REMOVED)}, NEWEST)

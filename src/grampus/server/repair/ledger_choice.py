@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from enum import Enum
 
-from grampus.consensus.members import FINAL_REFUSALS, NotMember, explain_refusal
+from grampus.consensus.members import FINAL_REFUSALS, LEFT_BEHIND, NotMember, explain_refusal
 from grampus.domain.cluster.member import Member
 from grampus.errors import VersionMismatch
 from grampus.protocol import Goodbye, LedgerRank, Message, Welcome
@@ -32,6 +32,8 @@ def next_step(own: LedgerRank, answers: Answers, newest: int) -> Step:
     for answer in answers.values():
         if isinstance(answer, Goodbye) and answer.reason in FINAL_REFUSALS:
             raise NotMember(explain_refusal(answer.reason))
+        if isinstance(answer, Goodbye) and answer.kind == "wrong-history":
+            raise NotMember(explain_refusal(LEFT_BEHIND))
     running = {each: answer for each, answer in answers.items() if isinstance(answer, Welcome)}
     if any(answer.apply >= newest and _has_ledger(answer) for answer in running.values()):
         return Step.FETCH
