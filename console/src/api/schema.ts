@@ -3234,7 +3234,7 @@ export interface components {
             rejected: string;
             replicas: number;
             restarts: number;
-            rollback: components["schemas"]["RollbackPlanAnswer"] | null;
+            rollback: components["schemas"]["RollbackPlanAnswer"];
             rolled_back: components["schemas"]["RolledBackAnswer"] | null;
             scaling: string;
             stopped: boolean;
