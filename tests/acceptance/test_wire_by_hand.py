@@ -132,7 +132,7 @@ def test_a_task_is_run_and_reported(ground: Site, stranger: Stranger) -> None:
     with closing(stranger.line("control")) as line, ground.client() as client:
         session = line.ask(
             "register", NAME, secrets.token_hex(16), "machine-1", "boot-1", "default", 2, 4711,
-            "none", True, secrets.token_hex(16), True,
+            "none", True, secrets.token_hex(16), True, 0, 0, 0, False, True, 15,
         )[1]  # fmt: skip
         _, whose, revision, next_n, live, *_ = line.hear("sync")
         assert (whose, next_n, live) == (session, 1, [])

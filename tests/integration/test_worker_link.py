@@ -16,6 +16,7 @@ import pytest
 
 from grampus.clock import SystemClock
 from grampus.domain.cluster.pace import MAX_BUSY_S, PING_INTERVAL_S, WorkerPace
+from grampus.domain.definition.version import DEFINITIONS_VERSION
 from grampus.errors import GrampusError, ServerUnreachable
 from grampus.protocol import (
     HELLO_FRAME,
@@ -179,7 +180,9 @@ class FakeCluster:
         return link
 
     def _register(self) -> Register:
-        return Register("w1", "i", "m", "b", "default", 1, 1, "group", True)
+        return Register(
+            "w1", "i", "m", "b", "default", 1, 1, "group", True, definitions=DEFINITIONS_VERSION
+        )
 
     def elect(self, leader: int | None) -> None:
         before, self.leader = self.leader, leader
@@ -195,7 +198,10 @@ class FakeCluster:
         async with asyncio.timeout(PATIENCE):
             await self.registered.wait()
             taken = pauses.seconds - begun
-            assert WorkerConnected(SESSION, offer=ANY) in self.leaderships[leader].events
+            assert (
+                WorkerConnected(SESSION, definitions=ANY, offer=ANY)
+                in self.leaderships[leader].events
+            )
         for _ in range(500):
             if "w1" in self.handlers[leader]._bulk:
                 return taken
@@ -355,7 +361,9 @@ def test_it_registers_at_the_next_leader_within_a_few_hundred_ms(
         await asyncio.sleep(0.7)
         cluster.elect(1)
         assert await cluster.settled(1) < 0.5
-        assert cluster.leaderships[0].events == [WorkerConnected(SESSION, offer=ANY)]
+        assert cluster.leaderships[0].events == [
+            WorkerConnected(SESSION, definitions=ANY, offer=ANY)
+        ]
 
     play(blobs, scenario)
 
@@ -501,10 +509,15 @@ def test_in_a_large_cluster_a_worker_returns_after_a_delay_and_without_a_handsha
         delays.clear()
         cluster.elect(2)
         await until(cluster.registered.is_set)
-        assert WorkerConnected(SESSION, offer=ANY) in cluster.leaderships[2].events
+        assert WorkerConnected(SESSION, definitions=ANY, offer=ANY) in cluster.leaderships[2].events
         cluster.elect(0)
         await until(cluster.registered.is_set)
-        assert cluster.leaderships[0].events.count(WorkerConnected(SESSION, offer=ANY)) == 2
+        assert (
+            cluster.leaderships[0].events.count(
+                WorkerConnected(SESSION, definitions=ANY, offer=ANY)
+            )
+            == 2
+        )
         assert [server.connections for server in cluster.servers] == before
         assert (pytest.approx(0.98), pytest.approx(3.92)) in delays
 
@@ -528,7 +541,10 @@ def test_in_a_large_cluster_a_keep_alive_without_a_majority_is_repeated_once(
         await until(lambda: confirm.call_count > 3)
         assert cluster.servers[0].connections == before
         assert (
-            cluster.leaderships[0].events.count(WorkerConnected(SESSION, offer=ANY)) == 1
+            cluster.leaderships[0].events.count(
+                WorkerConnected(SESSION, definitions=ANY, offer=ANY)
+            )
+            == 1
         ) == stays
 
     play(blobs, scenario)

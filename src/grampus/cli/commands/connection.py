@@ -206,10 +206,10 @@ def _ask_for_pagerduty() -> tuple[str, str]:
 
 @app.command()
 def allow(connect: Connect, name: Name, workflows: Patterns) -> None:
-    """Choose which workflows get a connection, without entering it again.
+    """Choose which workflows get a connection.
 
-    The connection for `*`, or the only one with this name, is stored for each pattern instead.
-    Other workflows no longer get it.
+    You don't have to enter it again. The connection for `*`, or the only one with this name, is
+    stored for each pattern instead. Other workflows no longer get it.
 
     \b
     Example:

@@ -77,10 +77,10 @@ def put(
 
 @app.command()
 def allow(connect: Connect, name: Name, workflows: Patterns) -> None:
-    """Choose which workflows get a secret, without entering it again.
+    """Choose which workflows get a secret.
 
-    Its value for `*`, or its only value, is stored for each pattern instead. Other workflows no
-    longer get it.
+    You don't have to enter it again. Its value for `*`, or its only value, is stored for each
+    pattern instead. Other workflows no longer get it.
 
     \b
     Example:

@@ -75,10 +75,10 @@ def put(
 def allow(
     connect: Connect, name: Name, workflows: Patterns, connection: IsConnection = False
 ) -> None:
-    """Choose which DAGs get a variable or an Airflow connection, without entering it again.
+    """Choose which DAGs get a variable or an Airflow connection.
 
-    Its value for `*`, or its only value, is stored for each pattern instead. Other DAGs no longer
-    get it."""
+    You don't have to enter it again. Its value for `*`, or its only value, is stored for each
+    pattern instead. Other DAGs no longer get it."""
     kind = "connection" if connection else "variable"
     with connect() as client:
         client.variables.allow(name, workflows, kind=kind)
