@@ -167,6 +167,8 @@ def deploy_as_before(folder, extra=()):
             workflow = replace(loaded.workflow, bundle=content_hash(bundle))
             server.store_bundles([replace(loaded, bundle=bundle)])
             items.append({"definition": Raw(workflow.content()), "file": file})
+        bare = replace(workflow, name="bare", bundle=None)
+        items.append({"definition": Raw(bare.content()), "file": "flows/bare.yaml"})
         server.api.post("/deployments", dict, {"source": "old", "items": items})
     project = {"grampus.yaml": "project: old\nformat: 3\nworkflows: [flows]"}
     write_files(folder, project | {"payroll.csv": "", "conf.ini": "private"})

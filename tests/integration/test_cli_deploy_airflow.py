@@ -69,6 +69,16 @@ def test_refused_dags_stop_a_deployment_and_are_never_pruned(cli, monkeypatch):
     assert deployed() == ["b", "own"]
 
 
+def test_a_workflow_joins_deployed_dags_without_a_question_about_files(cli, monkeypatch):
+    monkeypatch.setattr(DagReader, "_read_dags", lambda *args: [facts("a")])
+    Path("airflow.yaml").write_text("airflow: 3\nproject: repo")
+    assert cli("deploy")[0] == 0
+    Path("own.yaml").write_text("workflow: own\ntasks: {a: {shell: 'true'}}")
+    assert "Begin the new grampus.yaml with `project: repo`" in cli("deploy")[2]
+    Path("grampus.yaml").write_text("project: repo\nformat: 3\nworkflows: [own.yaml]")
+    assert cli("deploy")[0] == 0
+
+
 def test_paths_of_airflows_image_get_one_warning(cli, monkeypatch):
     homes = {f"helper.py:{line}": "/opt/airflow" for line in range(1, 6)}
     files = [replace(facts(name), missing_homes=homes) for name in "ab"]
