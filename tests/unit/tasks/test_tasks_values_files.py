@@ -147,7 +147,7 @@ def test_a_file_that_cannot_travel_is_named(store, monkeypatch, make):
     assert OUTPUT_NOT_KEPT in failure.value.names
 
 
-def test_a_lazy_frame_is_refused_in_format_2(store, monkeypatch, tmp_path):
+def test_a_lazy_frame_is_refused_in_a_project(store, monkeypatch, tmp_path):
     result = {"rows": type("LazyFrame", (), {"__module__": "polars.lazyframe.frame"})()}
     monkeypatch.setenv("GRAMPUS_METRICS", str(tmp_path / "metrics"))
     refuse_lazy(type(result["rows"]))
