@@ -9,11 +9,11 @@ import sys
 from enum import IntEnum
 from typing import Any
 
-from grampus.ledger import versions
+from grampus.domain.definition.version import DEFINITIONS_VERSION
 
 #: The newest apply version names a release. A later release's process may get a server's frames, so
 #: its arguments, `HEADER` and `Kind.ERROR` have to stay as they are.
-RELEASE = str(versions.NEWEST)
+RELEASE = str(DEFINITIONS_VERSION)
 #: A frame's kind, and the length of what follows.
 HEADER = struct.Struct("!BQ")
 
