@@ -24,7 +24,7 @@ from functools import partial
 from pathlib import Path
 
 from grampus import Client
-from tests.acceptance.test_gangs import two_workers
+from tests.acceptance.training.test_gangs import two_workers
 from tests.support.ports import free_port
 from tests.support.requirements import ENGINES
 from tests.support.waiting import until

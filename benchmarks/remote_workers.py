@@ -19,7 +19,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from tests.acceptance.test_behind_nat import Visitor
+from tests.acceptance.network.test_behind_nat import Visitor
 from tests.support.processes.lan import SeparateMachines, machines
 from tests.support.processes.node import COMMAND
 from tests.support.waiting import until

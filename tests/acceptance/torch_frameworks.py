@@ -8,7 +8,7 @@ import re
 import sys
 from pathlib import Path
 
-from tests.acceptance.test_gangs import two_workers
+from tests.acceptance.training.test_gangs import two_workers
 from tests.support.waiting import until
 
 GUIDE = Path(__file__).parents[2] / "docs/training/distributed-training.md"

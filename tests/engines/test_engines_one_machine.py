@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.acceptance.test_gangs import two_workers
+from tests.acceptance.training.test_gangs import two_workers
 from tests.engines.machines import ENV, finish
 
 pytestmark = [pytest.mark.peers, pytest.mark.engines, pytest.mark.timeout(900)]

@@ -21,7 +21,7 @@ from grampus.ledger.versions import RELEASED, newest
 from grampus.rpc.address import host_and_port
 from grampus.storage.data_folder import ENTROPY, WORKER_PARTS, DataFolder
 from grampus.worker.joining import ensure_joined
-from tests.acceptance.test_upgrade import Upgraded, Writers
+from tests.acceptance.cluster.test_upgrade import Upgraded, Writers
 from tests.promises.make_folders import PYTHON, YAML
 from tests.promises.releases import NEWEST, install, unpack_program
 from tests.promises.rolling_work import RollingWork

@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from tests.acceptance.test_upgrade import Upgraded, Writers
+from tests.acceptance.cluster.test_upgrade import Upgraded, Writers
 from tests.promises.releases import unpack_program
 from tests.support.processes.node import COMMAND
 from tests.support.waiting import until

@@ -18,7 +18,7 @@ pytestmark = [
     pytest.mark.serving,
     pytest.mark.timeout(1800),
     pytest.mark.covered_by(
-        "acceptance/test_model_preflight.py::test_only_a_good_version_goes_live"
+        "acceptance/models/test_model_preflight.py::test_only_a_good_version_goes_live"
     ),
 ]
 

@@ -8,7 +8,7 @@ from statistics import median
 
 #: They are cheap, need only Python, and do the same work every time.
 REFERENCES = (
-    "tests/integration/test_tasks_default_logging.py",
+    "tests/integration/tasks/test_tasks_default_logging.py",
     "tests/unit/cluster/test_cluster_rules.py",
     "tests/unit/ledger/test_ledger_elastic.py",
     "tests/unit/scheduler/test_scheduler_turns.py",

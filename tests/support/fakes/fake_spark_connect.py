@@ -1,6 +1,6 @@
 """An imitation of the parts of pyspark and grpc that kernels use, with a server in memory.
 
-`tests/acceptance/test_spark_kernels.py` checks the same behaviour with real Spark.
+`tests/acceptance/engines/test_spark_kernels.py` checks the same behaviour with real Spark.
 """
 
 import uuid

@@ -75,7 +75,10 @@ def _airflow(variable, version, subjects, *options):
     return Suite(
         f"airflow-{version}",
         ("-m", "not peers", *options),
-        tuple(f"tests/acceptance/test_airflow_{subject}.py" for subject in subjects.split()),
+        tuple(
+            f"tests/acceptance/airflow_dags/test_airflow_{subject}.py"
+            for subject in subjects.split()
+        ),
         {f"{variable}_PYTHON": f"{sys.prefix}/airflow-{version}/bin/python"},
         install=(*MAKE, "needs-airflow", f"{variable}={version}"),
         minutes=2,

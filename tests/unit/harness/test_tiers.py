@@ -85,12 +85,12 @@ def test_each_file_runs_in_ci_once_or_in_another_target():
 @pytest.mark.parametrize(
     "file",
     [
-        "acceptance/test_airflow_peer.py",
-        "acceptance/test_airflow_project.py",
-        "acceptance/test_airflow_providers.py",
-        "acceptance/test_mlflow_durability.py",
-        "integration/test_zoo_estimators.py",
-        "integration/test_zoo_mlflow.py",
+        "acceptance/airflow_dags/test_airflow_peer.py",
+        "acceptance/airflow_dags/test_airflow_project.py",
+        "acceptance/airflow_dags/test_airflow_providers.py",
+        "acceptance/experiments/test_mlflow_durability.py",
+        "integration/models/test_zoo_estimators.py",
+        "integration/models/test_zoo_mlflow.py",
     ],
 )
 def test_ci_runs_airflow_mlflow_and_the_model_zoo(file):

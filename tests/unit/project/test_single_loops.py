@@ -1,7 +1,7 @@
 """Background loops that a healthy cluster doesn't reach, or that run in other processes.
 
 Each test runs the loop itself with a short interval, and replaces what it works on. The other loops
-run in `tests/acceptance/test_background_loops.py`.
+run in `tests/acceptance/cluster/test_background_loops.py`.
 """
 
 import asyncio

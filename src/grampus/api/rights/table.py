@@ -1,8 +1,8 @@
 """The role that each operation of the API needs, and the name on which it needs it.
 
 Rule: every route has a row, or the server doesn't start. The matrix in
-`tests/integration/test_api_rights_table.py` and the page `docs/reference/routes.md` are made from
-this table.
+`tests/integration/access/test_api_rights_table.py` and the page `docs/reference/routes.md` are made
+from this table.
 """
 
 from __future__ import annotations

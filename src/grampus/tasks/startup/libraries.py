@@ -1,8 +1,8 @@
 """The libraries that forks may share, and the variables that must be set before they are loaded.
 
 No check at run time can prove that a library keeps no seed, time or path from its import. So each
-one here has to pass `tests/integration/test_shared_libraries.py`, which compares forks with fresh
-processes. Its generators are reseeded in `worker/warm_pool/reseeding.py`.
+one here has to pass `tests/integration/workers/test_shared_libraries.py`, which compares forks with
+fresh processes. Its generators are reseeded in `worker/warm_pool/reseeding.py`.
 
 These lists are frozen. Pipelines with other libraries import them once with `reuse: run`.
 """

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from grampus.storage.damage_notes import read_damage
 from grampus.storage.data_folder import read_node_id
-from tests.acceptance.test_damage import NEED_NEW_ID, Stored
+from tests.acceptance.storage.test_damage import NEED_NEW_ID, Stored
 from tests.soak.cluster.faults import SERVERS
 from tests.soak.cluster.lifetime.hosts import Hosts
 from tests.support.waiting import until

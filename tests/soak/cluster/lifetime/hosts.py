@@ -13,7 +13,7 @@ from pathlib import Path
 import grampus
 from grampus.config import load_config
 from grampus.sdk.client import Client
-from tests.integration.test_warden_ordinary_user import NOBODY, WITH_OWN_MOUNTS
+from tests.integration.workers.test_warden_ordinary_user import NOBODY, WITH_OWN_MOUNTS
 from tests.promises.releases import NEWEST, install, unpack_program
 from tests.soak.cluster.faults import SERVERS, WORKERS
 from tests.soak.cluster.lifetime import short_retention
