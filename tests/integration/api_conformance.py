@@ -15,12 +15,12 @@ from typing import Any
 
 import pytest
 import schemathesis
-from api_node import BEARER, Node, a_node, json_value, shell
 from hypothesis import HealthCheck, Phase, settings
 from schemathesis.checks import CHECKS
 
 from grampus.api.app import create_app, describe
 from grampus.api.run_notifier import RunNotifier
+from tests.integration.api_node import BEARER, Node, a_node, json_value, shell
 from tests.support.examples import examples
 
 APP = create_app(None, RunNotifier(), token="x", listen="127.0.0.1")  # type: ignore[arg-type]

@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Any
 
 import httpx
-from api_node import Node, play
 
 from grampus.clock import SystemClock
 from grampus.scheduler.starts.event_driver import EventDriver
+from tests.integration.api_node import Node, play
 
 HOOKS = "/api/v1/hooks"
 

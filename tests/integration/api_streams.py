@@ -9,7 +9,8 @@ from contextlib import asynccontextmanager
 from typing import Any
 
 import httpx
-from api_node import Node
+
+from tests.integration.api_node import Node
 
 SSE = {"Accept": "text/event-stream"}
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import httpx
-from api_node import TOKEN, Node
 
 from grampus.api.app import create_app
+from tests.integration.api_node import TOKEN, Node
 
 PAGE = "http://localhost:8470"
 PASSWORD = "correct horse battery"

@@ -7,12 +7,11 @@ import subprocess
 import sys
 from pathlib import Path
 
-from cli_node import Node, Play, Puppet, all_succeed
-
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.workflow import Param, Retry, Shell, Task, Workflow
 from grampus.sdk.client import Client
 from grampus.sdk.loading import loaded as loading
+from tests.integration.cli_node import Node, Play, Puppet, all_succeed
 
 
 def Loaded(workflow: Workflow, bundle: bytes | None = None) -> loading.Loaded:

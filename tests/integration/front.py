@@ -10,9 +10,6 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any, cast
 
-from cli_node import NodeStatus
-from three_servers import OneServer
-
 from grampus.api.app import create_app
 from grampus.api.backend import Backend
 from grampus.api.http.listener import ApiServer
@@ -22,6 +19,8 @@ from grampus.consensus.raft.snapshots import LEDGER_FILE
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.scheduler.trusted_clock import TrustedClock
 from grampus.storage.generation import Generation
+from tests.integration.cli_node import NodeStatus
+from tests.integration.three_servers import OneServer
 
 TOKEN = "correct-horse"
 #: Timeout of a command in seconds.

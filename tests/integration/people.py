@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import os
 
-from api_node import Node
-
 from grampus.auth.tokens import RANDOM_BYTES, make_secret, read_secret
 from grampus.clock import SystemClock
 from grampus.domain.access.people import DAY_MS, ApiToken, TokenKind
 from grampus.domain.access.roles import Grant, Role
 from grampus.ledger.access.commands import AddPerson, CreateApiToken
+from tests.integration.api_node import Node
 
 
 async def add_user(node: Node, name: str, *grants: str, **token) -> dict[str, str]:

@@ -6,8 +6,6 @@ import socket
 from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
 from types import SimpleNamespace
 
-from tls_nodes import Nodes
-
 from grampus.cluster.streams.client import StreamClient
 from grampus.cluster.streams.movers import Movers
 from grampus.domain.cluster.member import Member
@@ -19,6 +17,7 @@ from grampus.server.maintenance.blob_replication import BlobReplicator
 from grampus.server.maintenance.blob_streams import BlobStreams
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.worker.staging.blob_transfer import BlobTransfer
+from tests.integration.tls_nodes import Nodes
 
 
 class Wire:

@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
-from tls_nodes import CLUSTER, Nodes, now
 
 from grampus.domain.run import FINAL_ATTEMPT
 from grampus.domain.workflow import Action, Task
@@ -58,6 +57,7 @@ from grampus.storage.blob_store import LocalBlobStore
 from grampus.worker.driver import Worker
 from grampus.worker.endpoints.relay import Relay
 from grampus.worker.offer import Offer
+from tests.integration.tls_nodes import CLUSTER, Nodes, now
 from tests.support.waiting import PATIENCE
 
 RUN = "aaaaaaaaaaaa"

@@ -11,10 +11,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from test_tls import Place, cluster
 
 from grampus.domain.run import AttemptState
 from tests.acceptance.lock_holder import TTL
+from tests.acceptance.network.test_tls import Place, cluster
 from tests.support.processes.cluster import site
 from tests.support.processes.node import Ground, Node, until
 

@@ -9,8 +9,6 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from test_cluster_holders import grow
-from test_tls import HOST, Place, cluster
 
 from grampus.cluster.admission import JOIN
 from grampus.cluster.join_token import parse
@@ -35,6 +33,8 @@ from grampus.rpc.connection import Connection
 from grampus.rpc.tls import NodeTls, Tls
 from grampus.rpc.tls_folder import TlsFolder
 from grampus.rpc.wire.codec import Codec
+from tests.acceptance.keys.test_cluster_holders import grow
+from tests.acceptance.network.test_tls import HOST, Place, cluster
 from tests.support.processes.node import PATIENCE, Ground
 
 #: Seconds.

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import httpx
 import pytest
-from api_node import Node, play_live
 
 from grampus.api.http import connection_limits, listener
 from grampus.rpc.file_limits import limit_connections, raise_file_limit
+from tests.integration.api_node import Node, play_live
 
 
 @contextmanager

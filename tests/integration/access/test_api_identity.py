@@ -6,8 +6,6 @@ import os
 
 import msgspec
 import pytest
-from api_node import TOKEN, play, play_live, shell
-from people import add_token, add_user, token_id
 
 from grampus.auth.tokens import RANDOM_BYTES, make_secret
 from grampus.clock import SystemClock
@@ -22,6 +20,8 @@ from grampus.ledger.access.commands import (
 )
 from grampus.ledger.access.queries import AuditFilter, list_audit
 from grampus.ledger.keys.limits import VALUE_LIMIT
+from tests.integration.api_node import TOKEN, play, play_live, shell
+from tests.integration.people import add_token, add_user, token_id
 
 WORKFLOWS, KEY = "/api/v1/workflows", "/api/v1/kv/a"
 

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import httpx
 import pytest
-from api_node import TOKEN, TOKEN_FILE, Node, play, problem_of
 
 from grampus.api.routes import login as routes
 from grampus.auth.login import INVALID, USED, make_code
 from grampus.clock import SystemClock
+from tests.integration.api_node import TOKEN, TOKEN_FILE, Node, play, problem_of
 
 PATH = "/api/v1/runs"
 

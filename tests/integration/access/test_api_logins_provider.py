@@ -11,7 +11,6 @@ from contextlib import nullcontext
 
 import pytest
 from joserfc import jwk
-from tls_nodes import CLUSTER, now
 
 from grampus.api.logins import provider as module
 from grampus.api.logins.provider import Provider
@@ -20,6 +19,7 @@ from grampus.auth import oidc
 from grampus.clock import SystemClock
 from grampus.errors import Overloaded, ServerUnreachable, Unauthorized
 from grampus.rpc.tls_folder import TlsFolder
+from tests.integration.tls_nodes import CLUSTER, now
 from tests.support.fakes.identity_provider import CLIENT, SECRET, new_key, providing
 
 BACK = "https://grampus.example.org/sso/callback"

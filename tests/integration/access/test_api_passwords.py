@@ -8,9 +8,6 @@ import os
 import threading
 
 import pytest
-from api_node import TOKEN, Node, play, problem_of
-from browsers import CHEAP, PASSWORD, Browser, invite, second_server
-from people import add_user
 
 from grampus.api.logins import password_checks
 from grampus.auth import passwords
@@ -19,6 +16,9 @@ from grampus.clock import SystemClock
 from grampus.consensus.single_node.replica import SingleNodeReplica
 from grampus.domain.access.people import DAY_MS
 from grampus.errors import NoQuorum
+from tests.integration.api_node import TOKEN, Node, play, problem_of
+from tests.integration.browsers import CHEAP, PASSWORD, Browser, invite, second_server
+from tests.integration.people import add_user
 
 NEW = "another long password"
 

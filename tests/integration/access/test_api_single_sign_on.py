@@ -7,15 +7,15 @@ from urllib.parse import parse_qs
 
 import httpx
 import pytest
-from api_node import Node, play, problem_of
-from browsers import CHEAP, PAGE, PASSWORD, Browser, invite, second_server
-from people import add_user
 
 from grampus.api.notes import workbench_callers
 from grampus.auth import oidc, passwords
 from grampus.clock import SystemClock
 from grampus.domain.access.people import PROVIDER_GRACE_MS
 from grampus.errors import Unauthorized
+from tests.integration.api_node import Node, play, problem_of
+from tests.integration.browsers import CHEAP, PAGE, PASSWORD, Browser, invite, second_server
+from tests.integration.people import add_user
 from tests.support.fakes.identity_provider import SECRET, providing
 
 

@@ -6,10 +6,10 @@ import getpass
 import json
 
 import pytest
-from cli_node import caller, found
 
 from grampus.errors import Forbidden, NotFound
 from grampus.sdk.client import Client
+from tests.integration.cli_node import caller, found
 
 
 @pytest.fixture

@@ -9,7 +9,6 @@ import threading
 
 import pytest
 import sqlalchemy
-from cli_node import caller, found
 
 from grampus.cli import secret_input
 from grampus.domain.secrets.secret_names import secret_names
@@ -19,6 +18,7 @@ from grampus.errors import SecretMissing, UsageError
 from grampus.sdk.local_run.secrets import local_secrets
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.secret_values import SecretValues
+from tests.integration.cli_node import caller, found
 
 MAIL = ("smtp://mail.example.org", "--from", "bot@example.org")
 KEY = "0123456789abcdef0123456789abcdef"

@@ -11,13 +11,13 @@ import webbrowser
 
 import httpx
 import pytest
-from browsers import CHEAP, PASSWORD
-from cli_node import TOKEN, caller, found
 
 from grampus.auth import passwords
 from grampus.sdk.client import Client
 from grampus.sdk.http.discovery import find_servers, publish
 from grampus.sdk.http.saved_logins import SavedLogin, write_logins
+from tests.integration.browsers import CHEAP, PASSWORD
+from tests.integration.cli_node import TOKEN, caller, found
 from tests.support.fakes.identity_provider import SECRET, providing
 
 

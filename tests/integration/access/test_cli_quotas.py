@@ -2,7 +2,7 @@
 
 import json
 
-from cli_node import caller, found
+from tests.integration.cli_node import caller, found
 
 
 def test_a_quota_is_set_changed_and_deleted(tmp_path, monkeypatch, capsys):

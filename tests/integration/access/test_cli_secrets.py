@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import Protocol
 
 import pytest
-from cli_node import Call, Node, caller, found, published
 
 from grampus.errors import ConditionFailed, NotFound, Refused
 from grampus.ledger.commands import encode_command
 from grampus.ledger.vault.commands import AddVaultKey, PutItem
 from grampus.sdk.client import Client
+from tests.integration.cli_node import Call, Node, caller, found, published
 
 TOKEN = "t0ken-of-the-crm"
 DATABASE = "postgresql://etl@db.example.org/dw"

@@ -7,20 +7,6 @@ import ssl
 from pathlib import Path
 
 import pytest
-from join_ground import (
-    CLUSTER,
-    ENTROPY,
-    SERVER_SECRET,
-    Host,
-    Peer,
-    Quiet,
-    call,
-    founded,
-    host,
-    joining,
-    newcomer,
-    run,
-)
 
 from grampus.cluster.joining import join
 from grampus.errors import Refused, ServerUnreachable, UsageError
@@ -39,6 +25,20 @@ from grampus.rpc.subject import Subject
 from grampus.rpc.tls import NodeTls, Tls, Untrusted, pinned_tls, unverified_tls
 from grampus.rpc.tls_folder import TlsFolder
 from grampus.rpc.wire.codec import Codec
+from tests.integration.join_ground import (
+    CLUSTER,
+    ENTROPY,
+    SERVER_SECRET,
+    Host,
+    Peer,
+    Quiet,
+    call,
+    founded,
+    host,
+    joining,
+    newcomer,
+    run,
+)
 
 pytestmark = pytest.mark.timeout(180)
 

@@ -15,7 +15,6 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from worker_ground import Scene, play
 
 from grampus.domain.definition.version import DEFINITIONS_VERSION, OLDEST_DEFINITIONS
 from grampus.domain.run import SECRET_IN_RESULT, AttemptState
@@ -27,6 +26,7 @@ from grampus.worker.process.process_tree import children
 from grampus.worker.process.secret_files import folder_of
 from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.warden_client import WardenClient
+from tests.integration.worker_ground import Scene, play
 
 TOKEN = "sk-7f9a2c41d8e6b035"
 VALUES = {"secrets.crm_token": TOKEN}

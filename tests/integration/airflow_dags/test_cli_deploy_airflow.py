@@ -6,13 +6,13 @@ import zipfile
 from pathlib import Path
 
 import pytest
-from cli_node import caller, found
 from msgspec.structs import replace
 
 from grampus.domain.airflow.facts import DagFacts, FileFacts, Finding, TaskFacts, Timetable
 from grampus.errors import InvalidInput
 from grampus.sdk.deploying.airflow.dags import DagReader
 from grampus.sdk.deploying.airflow.file import read_airflow_file
+from tests.integration.cli_node import caller, found
 
 
 def facts(name, *uses):

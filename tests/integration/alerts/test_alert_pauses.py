@@ -6,12 +6,12 @@ import asyncio
 from collections.abc import Iterator
 
 import pytest
-from test_alert_channels import CONSOLE, failure, no_runs, view
 
 from grampus.domain.secrets.connection import Connection, ConnectionKind
 from grampus.scheduler.core.notifications import TryResult
 from grampus.server.alerts.delivery import Delivery
 from grampus.server.alerts.receiver_pauses import MAX_PAUSE_MS
+from tests.integration.alerts.test_alert_channels import CONSOLE, failure, no_runs, view
 from tests.support.fakes.receivers import Answer, WebReceiver, receiving
 
 

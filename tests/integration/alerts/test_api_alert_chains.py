@@ -6,7 +6,6 @@ import random
 
 import msgspec
 import pytest
-from cli_node import found
 
 from grampus.clock import SystemClock
 from grampus.ledger.actor import without_actor
@@ -14,6 +13,7 @@ from grampus.ledger.alerts.chains import find_requesting_chain
 from grampus.ledger.alerts.commands import AfterAlert
 from grampus.ledger.runs.commands import SubmitRun
 from grampus.sdk.client import Client
+from tests.integration.cli_node import found
 from tests.support.waiting import PATIENCE
 
 HANDLER = "k3v9x2m4q7ab"

@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from cli_node import Call, Node, Puppet, caller, found
 
 from grampus.domain.run import AttemptState
 from grampus.ledger.alerts.commands import OpenNotification
 from grampus.ledger.runs.commands import BeginLeadership
 from grampus.sdk.client import Client
+from tests.integration.cli_node import Call, Node, Puppet, caller, found
 
 
 @pytest.fixture

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import pytest
-from cli_etl import ETL, Loaded, load_fails, play
-from cli_node import caller, found
 
 from grampus.sdk.client import Client
+from tests.integration.cli_etl import ETL, Loaded, load_fails, play
+from tests.integration.cli_node import caller, found
 
 DAILY = 'workflow: daily\nschedule: {cron: "0 2 * * *"}\ntasks:\n  a: {shell: "true"}\n'
 BRIEFLY = ("--timeout", "0.1")

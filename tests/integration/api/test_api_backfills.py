@@ -7,10 +7,9 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
-from api_node import Node, play, problem_of, shell
-
 from grampus.clock import SystemClock
 from grampus.scheduler.starts.backfill_driver import BackfillDriver
+from tests.integration.api_node import Node, play, problem_of, shell
 
 BACKFILLS = "/api/v1/backfills"
 DAILY = {"cron": "0 2 * * *", "tz": "Europe/Paris"}

@@ -8,13 +8,13 @@ from pathlib import Path
 import httpx
 import msgspec
 import pytest
-from api_node import TOKEN, Node, json_value, play_live, shell
 
 from grampus.domain.run import AttemptState, RunState
 from grampus.domain.workflow import Sql, Task, Workflow
 from grampus.errors import InvalidInput, NotFound, Refused
 from grampus.sdk.client import Client
 from grampus.sdk.loading.load import Loaded
+from tests.integration.api_node import TOKEN, Node, json_value, play_live, shell
 
 
 def test_the_client_sees_a_run_from_its_start_to_its_end(tmp_path: Path) -> None:

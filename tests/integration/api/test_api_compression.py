@@ -7,9 +7,9 @@ from pathlib import Path
 
 import httpx
 import pytest
-from api_node import Node, json_value, play, play_live, shell
 
 from grampus.api.compression import accepts_gzip
+from tests.integration.api_node import Node, json_value, play, play_live, shell
 
 IDENTITY = {"Accept-Encoding": "identity"}
 DOCUMENT = "/api/v1/workflows/wide"

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import httpx
 import pytest
-from api_node import TOKEN, Node, play, play_live, problem_of
 
 from grampus.console import files
 from grampus.console.files import POLICY, read_files
+from tests.integration.api_node import TOKEN, Node, play, play_live, problem_of
 
 BROWSER = {"Accept": "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"}
 FILES = {

@@ -7,12 +7,12 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
-from api_node import Node, an_id, play, problem_of, shell
 
 from grampus.api.backend import WorkerLoad
 from grampus.api.schemas.runs.runs import BATCH
 from grampus.domain.run import AttemptState
 from grampus.errors import Overloaded
+from tests.integration.api_node import Node, an_id, play, problem_of, shell
 
 
 def chain(name: str) -> dict[str, Any]:

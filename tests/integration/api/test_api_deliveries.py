@@ -9,15 +9,14 @@ import json
 import random
 from contextlib import asynccontextmanager
 
-from api_node import problem_of, shell
-from api_senders import HOOKS, play_staffed, post, start_runs
-
 from grampus.api import refused_deliveries
 from grampus.api.event_bodies import FORM
 from grampus.api.routes.workflows import deliveries
 from grampus.clock import SystemClock
 from grampus.domain.schedules.event_schedule import MAX_EVENT_BYTES
 from grampus.ledger.runs.queries.queries import RunQueries
+from tests.integration.api_node import problem_of, shell
+from tests.integration.api_senders import HOOKS, play_staffed, post, start_runs
 
 SECRET = "whsec_made-up-secret"
 

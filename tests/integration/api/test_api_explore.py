@@ -1,8 +1,7 @@
 """The search for workflows, and the calendar of a schedule."""
 
-from api_node import play, problem_of, shell
-
 from grampus.domain.run import AttemptState
+from tests.integration.api_node import play, problem_of, shell
 
 SEARCH = "/api/v1/workflows:search"
 COUNTS = ("planned", "succeeded", "failed", "running", "missing")

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import httpx
 import pytest
-from api_node import TOKEN, TOKEN_FILE, Node, play, play_live, problem_of, shell
 
 from grampus.api import open_watches
 from grampus.api.backend import WorkerLoad
@@ -18,6 +17,7 @@ from grampus.api.http.request_guard import allowed_hosts
 from grampus.api.run_notifier import MAX_STREAMS
 from grampus.consensus.interfaces import Stopped
 from grampus.errors import GrampusError, OutcomeUnknown, Overloaded
+from tests.integration.api_node import TOKEN, TOKEN_FILE, Node, play, play_live, problem_of, shell
 from tests.support.waiting_async import until
 
 GUARDED = ["/api/v1/runs", "/api/v1/workers", "/metrics", "/nothing", "/api/v1/nothing-here"]

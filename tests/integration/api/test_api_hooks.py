@@ -10,8 +10,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from api_node import Node, problem_of, shell
-from api_senders import HOOKS, play_staffed, post, start_runs
 
 from grampus.api.http import request_guard
 from grampus.api.routes.workflows import deliveries
@@ -20,6 +18,8 @@ from grampus.domain.schedules.event_schedule import MAX_EVENT_BYTES
 from grampus.ledger.restores.commands import MarkRestored
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.topics import publishing
+from tests.integration.api_node import Node, problem_of, shell
+from tests.integration.api_senders import HOOKS, play_staffed, post, start_runs
 
 #: The beginning of what GitHub sends for a push, with its headers.
 PUSH = json.dumps(

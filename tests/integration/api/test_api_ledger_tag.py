@@ -6,7 +6,8 @@ import asyncio
 from pathlib import Path
 
 import pytest
-from api_node import Node, play, problem_of, shell
+
+from tests.integration.api_node import Node, play, problem_of, shell
 
 
 def test_a_read_is_repeated_only_after_a_change(

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import httpx
 import pytest
-from api_node import Node, play, play_live, problem_of, shell
-from api_streams import events, lines, told
 
 from grampus.api.logs import reader
 from grampus.domain.run import AttemptState
 from grampus.errors import NotFound, Overloaded, ProtocolError, ServerUnreachable
+from tests.integration.api_node import Node, play, play_live, problem_of, shell
+from tests.integration.api_streams import events, lines, told
 
 
 def test_logs_are_told_in_the_order_of_their_start_and_cut_between_characters(

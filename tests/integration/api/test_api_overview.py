@@ -10,7 +10,6 @@ from unittest.mock import Mock
 
 import msgspec
 import pytest
-from api_node import Node, play, problem_of, shell
 
 from grampus.api import shared_answer
 from grampus.api.shared_answer import SharedAnswer
@@ -23,6 +22,7 @@ from grampus.ledger.runs.queries.jobs import MAX_JOBS_OF_USER
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.sdk.models.scoring import score_workflow
 from grampus.sdk.models.update_task import update_workflow
+from tests.integration.api_node import Node, play, problem_of, shell
 from tests.integration.api_team import Member, add_user, upgrade
 
 OVERVIEW = "/api/v1/overview"

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import httpx
 import pytest
-from api_node import Node, play_live, shell
-from api_streams import streams
 
 from grampus.api import run_notifier
 from grampus.api.requests import preferences
 from grampus.ledger.runs.events import RunFinished, RunPaused
+from tests.integration.api_node import Node, play_live, shell
+from tests.integration.api_streams import streams
 
 
 def test_an_answer_is_held_back_until_the_run_is_final(tmp_path: Path) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from api_node import play, problem_of
+from tests.integration.api_node import play, problem_of
 
 
 def test_a_single_value_that_is_given_twice_is_refused(tmp_path):

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from api_node import Node, an_id, json_value, play, problem_of, shell
 
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.runs.tasks import TaskColumns
 from grampus.domain.run import AttemptState, Value
 from grampus.ids import content_hash, run_id_of_key
+from tests.integration.api_node import Node, an_id, json_value, play, problem_of, shell
 
 RAW = {"Accept": "application/octet-stream"}
 PARAMS = [

@@ -7,9 +7,6 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from api_node import Node, play, problem_of, shell
-from cli_node import Node as CliNode
-from cli_node import published
 
 from grampus.cli import main as cli
 from grampus.domain.workflow import Schedule, Shell, Task, Workflow
@@ -22,6 +19,9 @@ from grampus.ledger.runs.commands import (
     SkipTicks,
     pack_definition,
 )
+from tests.integration.api_node import Node, play, problem_of, shell
+from tests.integration.cli_node import Node as CliNode
+from tests.integration.cli_node import published
 
 #: 2026-11-20 in Paris, where a day begins at 23:00 in UTC.
 TICK = 1_795_129_200_000

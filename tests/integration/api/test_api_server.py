@@ -11,10 +11,10 @@ from pathlib import Path
 
 import httpx
 import pytest
-from api_node import PATIENCE, TOKEN, Node, a_node, play_live, shell
 
 from grampus.api.http.listener import ApiServer
 from grampus.errors import Refused, UsageError
+from tests.integration.api_node import PATIENCE, TOKEN, Node, a_node, play_live, shell
 
 
 def test_a_port_in_use_is_one_clear_line(tmp_path: Path) -> None:

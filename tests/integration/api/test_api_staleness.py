@@ -7,11 +7,11 @@ from pathlib import Path
 
 import httpx
 import pytest
-from front import TOKEN, by_the_command, front
-from three_servers import Three, play
 
 from grampus.errors import NoQuorum
 from grampus.sdk.client import Client
+from tests.integration.front import TOKEN, by_the_command, front
+from tests.integration.three_servers import Three, play
 
 pytestmark = pytest.mark.raft
 

@@ -7,13 +7,13 @@ from pathlib import Path
 
 import httpx
 import pytest
-from api_node import Node, play, play_live, problem_of, shell
-from api_streams import SSE, events, streams
 
 from grampus.api.logs import reader
 from grampus.api.routes.runs import streams as run_streams
 from grampus.domain.run import AttemptState
 from grampus.ledger.runs.commands import CancelRun
+from tests.integration.api_node import Node, play, play_live, problem_of, shell
+from tests.integration.api_streams import SSE, events, streams
 
 
 def test_events_come_as_they_are_committed_and_end_with_the_run(tmp_path: Path) -> None:

@@ -5,10 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from api_node import Node, play, shell
-
 from grampus.ledger.runs.commands import BeginLeadership
 from grampus.ledger.runs.flow_commands import DecideTasks, Decision, NewRun
+from tests.integration.api_node import Node, play, shell
 
 
 def report(**params: str) -> dict[str, Any]:

@@ -13,13 +13,13 @@ from typing import Any
 
 import httpx
 import pytest
-from api_node import TOKEN, Node, an_id, play, play_live, problem_of, shell
 
 from grampus.errors import GrampusError, InvalidInput, UsageError
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.sdk.answers import Retried, Started, Submitted
 from grampus.sdk.client import Client
 from grampus.sdk.loading.load import load
+from tests.integration.api_node import TOKEN, Node, an_id, play, play_live, problem_of, shell
 from tests.integration.scripted_server import RUN, Request, client_of, serving
 
 TRIAL = "/api/v1/runs:trial"

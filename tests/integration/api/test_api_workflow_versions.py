@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from api_node import Node, play, problem_of, shell
+from tests.integration.api_node import Node, play, problem_of, shell
 
 
 def test_versions_are_told_newest_first_also_after_the_workflow_was_deleted(tmp_path: Path) -> None:

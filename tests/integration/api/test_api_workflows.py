@@ -9,7 +9,6 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from api_node import Node, play, problem_of, shell
 
 from grampus.domain import required_version
 from grampus.domain.workflow import read_workflow
@@ -17,6 +16,7 @@ from grampus.ledger import versions
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.vault.commands import AddVaultKey, PutItem
+from tests.integration.api_node import Node, play, problem_of, shell
 
 
 def test_a_definition_is_stored_once_and_read_back_as_it_was(tmp_path: Path) -> None:

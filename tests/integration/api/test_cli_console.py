@@ -17,9 +17,6 @@ from pathlib import Path
 
 import httpx
 import pytest
-from api_node import TOKEN, play_live
-from api_node import Node as ApiNode
-from cli_node import Call, Node, caller, found
 
 from grampus.api.backend import GatewayStatus
 from grampus.cli.console import relay
@@ -30,6 +27,9 @@ from grampus.console import files
 from grampus.http_client.address import Address
 from grampus.rpc.tls import Https
 from grampus.rpc.tls_folder import TlsFolder
+from tests.integration.api_node import TOKEN, play_live
+from tests.integration.api_node import Node as ApiNode
+from tests.integration.cli_node import Call, Node, caller, found
 
 LINK = re.compile(r"(http://127\.0\.0\.1:\d+)/#code=([\w.-]+)(?:&to=(\S+))?")
 

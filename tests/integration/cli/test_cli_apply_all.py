@@ -5,13 +5,13 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from cli_node import caller, found
 
 from grampus.domain.workflow import Notebook, Sql, Task, Workflow
 from grampus.errors import InvalidInput, Refused
 from grampus.ledger.runs.commands import OpenWorkerSession
 from grampus.sdk.client import Client
 from grampus.sdk.loading.loaded import Loaded
+from tests.integration.cli_node import caller, found
 
 ACTION = {"type": "shell", "command": "x"}
 PLAIN = "tasks: {a: {shell: x}}\n"

@@ -10,10 +10,10 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
-from cli_node import Call, Node, caller, found
 
 from grampus.cli.backfill import progress
 from grampus.sdk.client import Client
+from tests.integration.cli_node import Call, Node, caller, found
 
 YAML = """
 workflow: load

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from cli_node import Call, Node, Play, Puppet, all_succeed, caller, found
 
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.workflow import Shell, Task, Workflow
@@ -23,6 +22,7 @@ from grampus.ledger.runs.commands import (
 )
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.sdk.client import Client
+from tests.integration.cli_node import Call, Node, Play, Puppet, all_succeed, caller, found
 
 ETL = Workflow("etl", (Task("load", Shell("x")), Task("report", Shell("x"), after=("load",))))
 

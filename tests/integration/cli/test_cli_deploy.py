@@ -7,7 +7,6 @@ import sys
 from pathlib import Path
 
 import pytest
-from cli_node import caller, found
 from msgspec import Raw
 from msgspec.structs import replace
 
@@ -17,6 +16,7 @@ from grampus.sdk.loading.bundle import pack
 from grampus.sdk.loading.load import load
 from grampus.sdk.loading.missing_code import files_of
 from grampus.sdk.publishing.server import Server
+from tests.integration.cli_node import caller, found
 from tests.support.samples.checkouts import write_files
 
 PLAIN = "workflow: {}\ntasks: {{a: {{shell: x}}}}\n"

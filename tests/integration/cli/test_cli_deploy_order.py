@@ -3,8 +3,9 @@
 from pathlib import Path
 
 import pytest
-from cli_node import caller, found
-from test_cli_deploy import commit, git
+
+from tests.integration.cli.test_cli_deploy import commit, git
+from tests.integration.cli_node import caller, found
 
 
 @pytest.fixture

@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from cli_node import Call, Node, caller, found
 
 from grampus.ledger.runs.commands import BeginLeadership
 from grampus.ledger.runs.flow_commands import AddItems, DecideTasks, Decision, FillMap
 from grampus.ledger.runs.queries.work.open_work import open_work
 from grampus.sdk.client import Client
+from tests.integration.cli_node import Call, Node, caller, found
 
 YAML = """
 workflow: many

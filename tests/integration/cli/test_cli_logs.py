@@ -11,8 +11,6 @@ from pathlib import Path
 from threading import Timer
 
 import pytest
-from cli_etl import BOOM, ETL, Loaded, json_value, load_fails, play
-from cli_node import Call, Node, caller, found
 
 from grampus.api.logs import reader
 from grampus.cli.run.logs import LinePrinter, last_lines
@@ -20,6 +18,8 @@ from grampus.domain.run import AttemptState, Value
 from grampus.errors import Refused, ServerUnreachable
 from grampus.sdk.answers import LogPiece
 from grampus.sdk.client import Client
+from tests.integration.cli_etl import BOOM, ETL, Loaded, json_value, load_fails, play
+from tests.integration.cli_node import Call, Node, caller, found
 
 
 @pytest.fixture

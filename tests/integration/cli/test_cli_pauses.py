@@ -5,12 +5,12 @@ import time
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from cli_node import caller, found
 
 from grampus.cli.times import parse_time
 from grampus.sdk.client import Client
 from tests.integration.api_node import play, shell
 from tests.integration.api_team import add_user, upgrade
+from tests.integration.cli_node import caller, found
 
 FLOW = 'workflow: {}\nschedule: {{cron: "0 6 * * *"}}\ntasks: {{a: {{shell: "true"}}}}\n'
 DAY = (datetime.now(UTC) + timedelta(days=3)).date()

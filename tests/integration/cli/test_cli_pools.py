@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from cli_node import Call, Node, caller, found
 
 from grampus.domain.workflow import PoolClaim
 from grampus.ledger.runs.commands import BeginLeadership, OpenWorkerSession, StartAttempts
@@ -16,6 +15,7 @@ from grampus.ledger.runs.queries.work.open_work import open_work
 from grampus.sdk.client import Client
 from grampus.sdk.loading.load import load
 from grampus.sdk.loading.yaml.dump import dump
+from tests.integration.cli_node import Call, Node, caller, found
 
 YAML = """
 workflow: etl

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from cli_node import Call, Node, Puppet, all_succeed, caller, found
 
 from grampus.sdk.client import Client
 from grampus.sdk.operations.recent_runs import MAX_CLUSTERS, MAX_RUNS, StartedRuns
+from tests.integration.cli_node import Call, Node, Puppet, all_succeed, caller, found
 
 REPORT = """
 workflow: report

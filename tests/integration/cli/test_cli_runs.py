@@ -9,13 +9,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from cli_etl import ETL, Loaded, load_fails, play
-from cli_node import TOKEN, Call, Node, Puppet, all_succeed, caller, found, newest
 
 from grampus.cli.run import wait
 from grampus.errors import NotFound, UsageError
 from grampus.ids import is_run_id
 from grampus.sdk.client import Client
+from tests.integration.cli_etl import ETL, Loaded, load_fails, play
+from tests.integration.cli_node import TOKEN, Call, Node, Puppet, all_succeed, caller, found, newest
 
 
 @pytest.fixture

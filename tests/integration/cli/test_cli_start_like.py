@@ -7,13 +7,13 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-from cli_node import Call, Node, Puppet, all_succeed, caller, found
 
 from grampus.domain.workflow import Param, Shell, Task, Workflow
 from grampus.errors import InvalidInput
 from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
 from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
+from tests.integration.cli_node import Call, Node, Puppet, all_succeed, caller, found
 
 ETL = Workflow(
     "etl",

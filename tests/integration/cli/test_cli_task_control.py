@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from cli_node import Call, Node, Puppet, all_succeed, caller, found
 
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.workflow import Shell, Task, Workflow
@@ -16,6 +15,7 @@ from grampus.errors import Refused
 from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
 from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
+from tests.integration.cli_node import Call, Node, Puppet, all_succeed, caller, found
 
 ETL = Workflow(
     "etl",

@@ -13,11 +13,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from cli_etl import ETL, Loaded, load_fails, play, spawn
-from cli_node import Node, Puppet, found, newest
 
 from grampus.ids import is_run_id
 from grampus.sdk.client import Client
+from tests.integration.cli_etl import ETL, Loaded, load_fails, play, spawn
+from tests.integration.cli_node import Node, Puppet, found, newest
 
 
 @pytest.fixture

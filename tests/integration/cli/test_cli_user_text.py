@@ -7,10 +7,10 @@ import json
 from types import SimpleNamespace
 
 import pytest
-from cli_node import caller, found
 
 from grampus.cli.output import note, print_table
 from grampus.cli.run.tracking.metrics import _print_points
+from tests.integration.cli_node import caller, found
 
 TEXT = "one\x1b]0;title\x07\x1b[2J\x9b2J\r\u202etwo"
 

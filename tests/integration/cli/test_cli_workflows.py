@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from cli_etl import ETL, TASKS, Loaded
-from cli_node import Call, Node, caller, found
 
 from grampus.domain.workflow import Schedule, Workflow
 from grampus.errors import UsageError
 from grampus.sdk.client import Client
+from tests.integration.cli_etl import ETL, TASKS, Loaded
+from tests.integration.cli_node import Call, Node, caller, found
 
 
 @pytest.fixture

@@ -14,8 +14,6 @@ from typing import Any
 
 import httpx
 import pytest
-from front import COMMAND, TOKEN, by_the_command, front
-from three_servers import OneServer, Three, play
 
 from grampus.api.problems import KINDS
 from grampus.cluster.client import ClusterClient
@@ -38,6 +36,8 @@ from grampus.errors import (
 )
 from grampus.ledger.keys.commands import Compact, encode_command
 from grampus.sdk.client import Client
+from tests.integration.front import COMMAND, TOKEN, by_the_command, front
+from tests.integration.three_servers import OneServer, Three, play
 from tests.support.simulators.cluster import next_version
 from tests.support.waiting_async import until
 

@@ -7,10 +7,7 @@ import json
 import re
 from pathlib import Path
 
-import api_node
 import pytest
-from cli_etl import ETL, Loaded, load_fails, play
-from cli_node import caller, found
 
 from grampus.api.logs import search
 from grampus.api.routes.runs import log_search
@@ -20,6 +17,9 @@ from grampus.ledger.runs.views import AttemptView
 from grampus.protocol import LogChunk
 from grampus.protocol.transfers import FoundLines
 from grampus.sdk.client import Client
+from tests.integration import api_node
+from tests.integration.cli_etl import ETL, Loaded, load_fails, play
+from tests.integration.cli_node import caller, found
 
 SEARCH = "/api/v1/logs:search"
 

@@ -11,7 +11,6 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
-from three_servers import OneServer, Three, play
 
 from grampus.consensus.members import Members
 from grampus.consensus.peers.connections import Peers
@@ -30,6 +29,7 @@ from grampus.protocol import (
 from grampus.rpc.limits import Limits
 from grampus.rpc.wire.codec import Codec, OneWay, Request, Response
 from grampus.rpc.wire.frames import frame
+from tests.integration.three_servers import OneServer, Three, play
 from tests.support.ports import free_ports
 from tests.support.waiting_async import until
 

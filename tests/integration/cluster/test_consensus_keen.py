@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
-from three_servers import Three, play
 
+from tests.integration.three_servers import Three, play
 from tests.support.waiting import PATIENCE
 
 pytestmark = pytest.mark.raft

@@ -8,9 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from consensus_child import Table
-
 from grampus.consensus.single_node.replica import SingleNodeReplica
+from tests.integration.consensus_child import Table
 
 CHILD = Path(__file__).parent.with_name("consensus_child.py")
 

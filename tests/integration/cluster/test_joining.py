@@ -8,18 +8,6 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from join_ground import (
-    CLUSTER,
-    ENTROPY,
-    SERVER_SECRET,
-    Host,
-    call,
-    founded,
-    host,
-    joining,
-    newcomer,
-    run,
-)
 from msgspec.structs import replace
 
 from grampus.cluster import join_handler
@@ -44,6 +32,18 @@ from grampus.rpc.certificates import certificate_request, new_key, request_key
 from grampus.rpc.renewal import CHECK_INTERVAL_MS, FIRST_RETRY_MS, Renewal
 from grampus.rpc.tls import NodeTls, pinned_tls, unverified_tls
 from grampus.rpc.tls_folder import TlsFolder
+from tests.integration.join_ground import (
+    CLUSTER,
+    ENTROPY,
+    SERVER_SECRET,
+    Host,
+    call,
+    founded,
+    host,
+    joining,
+    newcomer,
+    run,
+)
 
 pytestmark = pytest.mark.timeout(180)
 NEW = "to make a new token: "

@@ -6,7 +6,6 @@ import sqlite3
 from pathlib import Path
 
 import pytest
-from cli_node import caller, found
 
 from grampus.datasets.entries import CHUNK_BYTES
 from grampus.domain.run import AttemptState
@@ -22,6 +21,7 @@ from grampus.ledger.runs.commands import (
 from grampus.sdk.client import Client
 from grampus.sdk.datasets import folders, parts, registry
 from grampus.storage import blob_checks
+from tests.integration.cli_node import caller, found
 from tests.support.worlds.datasets_site import change
 
 BIG = random.Random(1).randbytes(40 * CHUNK_BYTES)

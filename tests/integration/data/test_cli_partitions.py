@@ -7,7 +7,6 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
-from cli_node import caller, found
 
 from grampus.api.datasets import partitions as reading
 from grampus.datasets.blobs import Damaged
@@ -17,6 +16,7 @@ from grampus.sdk.client import Client
 from grampus.sdk.datasets import partition_upload, registry
 from grampus.sdk.datasets.addresses import Address
 from grampus.sdk.datasets.parts import Parts
+from tests.integration.cli_node import caller, found
 from tests.integration.data.test_cli_datasets import read, write
 
 TABLE = {

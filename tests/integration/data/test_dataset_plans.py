@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from cli_node import caller, found
 
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import DatasetWrite, Schedule, Shell, StartWorkflow, Task, Workflow
@@ -20,6 +19,7 @@ from grampus.ledger.runs.commands import (
 from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
 from grampus.server.bootstrap.repeated_work import mark_repeated_work
+from tests.integration.cli_node import caller, found
 from tests.support.worlds.datasets_site import change, writer
 
 DAILY = Schedule(cron="0 0 * * *")

@@ -7,12 +7,12 @@ import zipfile
 from importlib import import_module
 
 import pytest
-from cli_node import caller, found
 
 from grampus import Client, InvalidInput
 from grampus.cli.submit.sent_files import select
 from grampus.sdk.loading.load import load
 from grampus.sdk.tracing.strictness import tracing_with
+from tests.integration.cli_node import caller, found
 from tests.support.samples.dataset_folders import write
 
 PROJECT = b"project: %s\nformat: 3\nworkflows: [.]\n"

@@ -12,9 +12,9 @@ from typing import Any
 
 import httpx
 import pytest
-from api_node import Node, play, play_live, problem_of
 
 from grampus.ledger.keys.commands import Compact, encode_command
+from tests.integration.api_node import Node, play, play_live, problem_of
 
 KV = "/api/v1/kv"
 A = f"{KV}/%2Fa"

@@ -13,11 +13,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from cli_node import TOKEN, Call, Node, caller, found
 
 from grampus.errors import Compacted, ConditionFailed, NotFound, TooLarge, WrongHistory
 from grampus.ledger.keys.commands import Compact, encode_command
 from grampus.sdk.client import Client
+from tests.integration.cli_node import TOKEN, Call, Node, caller, found
 from tests.support.manual.pages import comes_out, commands_of
 
 PAGE = Path(__file__).parents[3] / "docs" / "reference/kv.md"

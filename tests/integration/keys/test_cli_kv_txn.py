@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from cli_node import Call, Node, caller, found
 
 from grampus.sdk.client import Client
+from tests.integration.cli_node import Call, Node, caller, found
 
 
 @pytest.fixture

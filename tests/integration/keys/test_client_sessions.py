@@ -15,7 +15,6 @@ from types import SimpleNamespace
 
 import psutil
 import pytest
-from cli_node import Node, published
 
 from grampus.cli.kv import foreground
 from grampus.cli.kv.lock import run
@@ -30,6 +29,7 @@ from grampus.errors import (
     SessionUnknown,
 )
 from grampus.sdk.client import Client
+from tests.integration.cli_node import Node, published
 from tests.support.waiting import PATIENCE
 
 COMMAND = [sys.executable, "-m", "grampus.cli.main", "kv", "lock"]

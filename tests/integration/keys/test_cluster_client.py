@@ -8,7 +8,6 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from three_servers import Three, kept_anew, play
 
 from grampus.clock import SystemClock
 from grampus.cluster.client import ClusterClient
@@ -37,6 +36,7 @@ from grampus.ledger.keys.commands import (
     encode_command,
 )
 from grampus.rpc.wire.calls import ConnectionLost
+from tests.integration.three_servers import Three, kept_anew, play
 from tests.support.waiting import PATIENCE
 
 pytestmark = pytest.mark.raft

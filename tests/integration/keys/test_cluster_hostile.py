@@ -9,7 +9,6 @@ from contextlib import aclosing
 from pathlib import Path
 
 import pytest
-from three_servers import OneServer, Three, kept_anew, play
 
 from grampus.cluster import client as keys_client
 from grampus.cluster.client import ClusterClient
@@ -33,6 +32,7 @@ from grampus.errors import (
     WrongHistory,
 )
 from grampus.ledger.keys.commands import Origin
+from tests.integration.three_servers import OneServer, Three, kept_anew, play
 
 pytestmark = pytest.mark.raft
 

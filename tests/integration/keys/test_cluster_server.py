@@ -8,7 +8,6 @@ from contextlib import aclosing
 from pathlib import Path
 
 import pytest
-from cluster_ground import a_center, play
 
 from grampus.cluster.client_side.messages import Seen, View
 from grampus.cluster.server_side import watch as watch_module
@@ -28,6 +27,7 @@ from grampus.errors import (
 from grampus.ledger.keys.commands import Compact, Compare, GetOp, Origin, PutOp, encode_command
 from grampus.ledger.keys.queries import HistoryPage
 from grampus.ledger.keys.values import KeysChanged
+from tests.integration.cluster_ground import a_center, play
 
 SHORT = 1_000
 

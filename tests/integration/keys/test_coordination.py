@@ -15,7 +15,6 @@ from itertools import islice
 from pathlib import Path
 
 import pytest
-from cli_node import caller, found
 
 from grampus import Client
 from grampus.errors import (
@@ -33,6 +32,7 @@ from grampus.errors import (
 from grampus.http_client.connections import ExchangeFailed, NotConnected
 from grampus.sdk.coordination import background, key_store, registration, write_queue
 from grampus.sdk.sessions import end_session
+from tests.integration.cli_node import caller, found
 from tests.support.waiting import PATIENCE, until
 
 ROOT = Path(__file__).parents[3]

@@ -5,11 +5,11 @@ import os
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from cli_node import caller, found
 
 from grampus.cluster.locks import place_key
 from grampus.errors import LockLost, NotFound, Refused, VersionMismatch
 from grampus.sdk.client import Client
+from tests.integration.cli_node import caller, found
 from tests.support.waiting import PATIENCE, until
 
 

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from cli_node import Call, Node, caller, found
 
 from grampus.errors import Compacted, InvalidInput
 from grampus.sdk.client import Client
+from tests.integration.cli_node import Call, Node, caller, found
 from tests.support.waiting import until
 
 

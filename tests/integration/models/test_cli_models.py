@@ -13,7 +13,6 @@ from typing import Any
 from unittest.mock import patch
 
 import pytest
-from cli_node import TOKEN, Call, Node, caller, found
 
 from grampus import models
 from grampus.domain.model import Manifest
@@ -21,6 +20,7 @@ from grampus.errors import ConditionFailed, InvalidInput, NotFound, Refused
 from grampus.sdk.client import Client
 from grampus.sdk.models.registry import MODELS
 from grampus.sdk.models.transfer import TransferProgress
+from tests.integration.cli_node import TOKEN, Call, Node, caller, found
 from tests.support.samples.onnx_models import linear_onnx
 
 ONNX = linear_onnx([[1], [2], [3]], [0])

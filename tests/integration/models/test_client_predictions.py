@@ -10,14 +10,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from http_site import Site
-from http_site import serve as site
 
 from grampus.errors import InvalidInput, Overloaded
 from grampus.http_client import connections, transport
 from grampus.http_client.address import Address
 from grampus.http_client.transport import Transport
 from grampus.sdk.client import Client
+from tests.integration.http_site import Site
+from tests.integration.http_site import serve as site
 
 SERVICE = "/api/v1/services/delay"
 MODEL = "/v2/models/delay"

@@ -5,12 +5,12 @@ from pathlib import Path
 
 import numpy as np
 import pytest
-from cli_node import found
 
 from grampus.sdk.client import Client
 from grampus.sdk.models import updating
 from grampus.sdk.models.best_score import find_objection
 from grampus.tasks.models.judging import Score
+from tests.integration.cli_node import found
 
 #: On the holdout set, its r2 is the number in its file.
 CODE = """

@@ -8,7 +8,6 @@ from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
-from stream_nodes import streaming
 
 from grampus.cluster import blob_upload
 from grampus.cluster.streams import client, detours, grants, movers
@@ -22,6 +21,7 @@ from grampus.scheduler.workers import blob_handler
 from grampus.server.maintenance import blob_replication
 from grampus.storage import blob_checks
 from grampus.storage.blob_store import DiskFull
+from tests.integration.stream_nodes import streaming
 from tests.support.looped import looped_within
 from tests.support.processes.movers import movers_below
 from tests.support.waiting_async import until

@@ -10,7 +10,6 @@ from unittest.mock import AsyncMock, Mock
 from urllib.parse import urlsplit
 
 import pytest
-from cli_node import found
 from msgspec.structs import replace
 
 from grampus.api.requests import bodies, resumed_bodies
@@ -20,6 +19,7 @@ from grampus.http_client.transport import Transport
 from grampus.ids import content_hash
 from grampus.sdk.client import Client
 from grampus.worker.staging import output_reader
+from tests.integration.cli_node import found
 from tests.unit.worker.test_worker_staging_needs import Process
 
 DATA = random.Random(1).randbytes(8_000_000)

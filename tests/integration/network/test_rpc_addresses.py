@@ -6,7 +6,13 @@ import asyncio
 from collections.abc import Callable
 
 import pytest
-from rpc_peers import (
+
+from grampus.errors import ServerUnreachable, UsageError
+from grampus.rpc.client import connect
+from grampus.rpc.connection import Connection
+from grampus.rpc.server import CannotListen, Server
+from grampus.rpc.wire.frames import frame
+from tests.integration.rpc_peers import (
     CODEC,
     PATIENCE,
     TOKEN,
@@ -19,12 +25,6 @@ from rpc_peers import (
     line,
     someone_else,
 )
-
-from grampus.errors import ServerUnreachable, UsageError
-from grampus.rpc.client import connect
-from grampus.rpc.connection import Connection
-from grampus.rpc.server import CannotListen, Server
-from grampus.rpc.wire.frames import frame
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.timeout(180)

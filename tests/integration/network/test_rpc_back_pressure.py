@@ -6,12 +6,23 @@ import asyncio
 import logging
 
 import pytest
-from rpc_peers import CODEC, PATIENCE, Bytes, Ear, Number, Spoken, heard, hung_up, line, said
 
 from grampus.rpc.limits import Limits
 from grampus.rpc.wire.calls import ConnectionLost
 from grampus.rpc.wire.codec import Request, Response
 from grampus.rpc.wire.frames import frame
+from tests.integration.rpc_peers import (
+    CODEC,
+    PATIENCE,
+    Bytes,
+    Ear,
+    Number,
+    Spoken,
+    heard,
+    hung_up,
+    line,
+    said,
+)
 
 pytestmark = pytest.mark.timeout(180)
 

@@ -7,7 +7,15 @@ import gc
 import logging
 
 import pytest
-from rpc_peers import (
+
+from grampus.errors import (
+    ProtocolError,
+)
+from grampus.rpc.connection import Connection
+from grampus.rpc.wire.calls import ConnectionLost
+from grampus.rpc.wire.codec import Response
+from grampus.rpc.wire.frames import frame
+from tests.integration.rpc_peers import (
     CODEC,
     PATIENCE,
     Ear,
@@ -18,14 +26,6 @@ from rpc_peers import (
     said,
     spoken,
 )
-
-from grampus.errors import (
-    ProtocolError,
-)
-from grampus.rpc.connection import Connection
-from grampus.rpc.wire.calls import ConnectionLost
-from grampus.rpc.wire.codec import Response
-from grampus.rpc.wire.frames import frame
 
 pytestmark = pytest.mark.timeout(180)
 

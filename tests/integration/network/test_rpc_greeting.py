@@ -9,7 +9,17 @@ import socket
 from pathlib import Path
 
 import pytest
-from rpc_peers import (
+
+from grampus.errors import ProtocolError, Refused, ServerUnreachable
+from grampus.rpc.connection import Connection
+from grampus.rpc.limits import Limits
+from grampus.rpc.server import Server
+from grampus.rpc.subject import Subject
+from grampus.rpc.tls import NodeTls
+from grampus.rpc.wire.calls import ConnectionLost
+from grampus.rpc.wire.codec import Failure, FailureDetails, OneWay, Request, Response
+from grampus.rpc.wire.frames import frame
+from tests.integration.rpc_peers import (
     CODEC,
     FRAME_LIMIT,
     PATIENCE,
@@ -28,17 +38,7 @@ from rpc_peers import (
     said,
     spoken,
 )
-from tls_nodes import Nodes
-
-from grampus.errors import ProtocolError, Refused, ServerUnreachable
-from grampus.rpc.connection import Connection
-from grampus.rpc.limits import Limits
-from grampus.rpc.server import Server
-from grampus.rpc.subject import Subject
-from grampus.rpc.tls import NodeTls
-from grampus.rpc.wire.calls import ConnectionLost
-from grampus.rpc.wire.codec import Failure, FailureDetails, OneWay, Request, Response
-from grampus.rpc.wire.frames import frame
+from tests.integration.tls_nodes import Nodes
 
 pytestmark = pytest.mark.timeout(180)
 

@@ -5,20 +5,6 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from rpc_peers import (
-    CODEC,
-    FRAME_LIMIT,
-    PATIENCE,
-    TOKEN,
-    Bytes,
-    Ear,
-    Hi,
-    Number,
-    Spoken,
-    heard,
-    line,
-    said,
-)
 
 from grampus.errors import (
     GrampusError,
@@ -34,6 +20,20 @@ from grampus.rpc.wire.calls import RequestTimedOut
 from grampus.rpc.wire.codec import Failure, Request, Response
 from grampus.rpc.wire.frames import frame
 from grampus.rpc.wire.remote_errors import RemoteError
+from tests.integration.rpc_peers import (
+    CODEC,
+    FRAME_LIMIT,
+    PATIENCE,
+    TOKEN,
+    Bytes,
+    Ear,
+    Hi,
+    Number,
+    Spoken,
+    heard,
+    line,
+    said,
+)
 
 pytestmark = pytest.mark.timeout(180)
 

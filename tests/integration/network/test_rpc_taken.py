@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from rpc_peers import PATIENCE, Bytes, Ear, Number, Spoken, line
 
 from grampus.errors import ProtocolError
 from grampus.rpc.connection import Connection
 from grampus.rpc.limits import Limits
 from grampus.rpc.wire.calls import ConnectionLost, RequestTimedOut
+from tests.integration.rpc_peers import PATIENCE, Bytes, Ear, Number, Spoken, line
 
 pytestmark = pytest.mark.timeout(180)
 

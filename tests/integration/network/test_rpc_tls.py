@@ -8,7 +8,14 @@ import ssl
 from pathlib import Path
 
 import pytest
-from rpc_peers import (
+
+from grampus.errors import Refused, ServerUnreachable, UsageError
+from grampus.rpc.client import connect
+from grampus.rpc.server import Server
+from grampus.rpc.subject import Subject
+from grampus.rpc.tls import NodeTls, Tls, pinned_tls, unverified_tls
+from grampus.rpc.tls_folder import TlsFolder
+from tests.integration.rpc_peers import (
     CODEC,
     FRAME_LIMIT,
     PATIENCE,
@@ -27,14 +34,7 @@ from rpc_peers import (
     someone_else,
     spoken,
 )
-from tls_nodes import CLUSTER, DAY, Nodes, now
-
-from grampus.errors import Refused, ServerUnreachable, UsageError
-from grampus.rpc.client import connect
-from grampus.rpc.server import Server
-from grampus.rpc.subject import Subject
-from grampus.rpc.tls import NodeTls, Tls, pinned_tls, unverified_tls
-from grampus.rpc.tls_folder import TlsFolder
+from tests.integration.tls_nodes import CLUSTER, DAY, Nodes, now
 
 pytestmark = pytest.mark.timeout(180)
 

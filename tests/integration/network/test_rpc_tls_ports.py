@@ -10,7 +10,16 @@ import ssl
 from pathlib import Path
 
 import pytest
-from rpc_peers import (
+
+from grampus.errors import FolderError, ServerUnreachable
+from grampus.rpc.client import connect
+from grampus.rpc.connection import Connection
+from grampus.rpc.server import Server
+from grampus.rpc.tls import NodeTls, unverified_tls
+from grampus.rpc.wire.codec import OneWay
+from grampus.rpc.wire.frames import frame
+from grampus.rpc.wire.tls_handshakes import TURNS_PER_HANDSHAKE
+from tests.integration.rpc_peers import (
     CODEC,
     FRAME_LIMIT,
     PATIENCE,
@@ -24,16 +33,7 @@ from rpc_peers import (
     line,
     said,
 )
-from tls_nodes import CLUSTER, DAY, Nodes, now
-
-from grampus.errors import FolderError, ServerUnreachable
-from grampus.rpc.client import connect
-from grampus.rpc.connection import Connection
-from grampus.rpc.server import Server
-from grampus.rpc.tls import NodeTls, unverified_tls
-from grampus.rpc.wire.codec import OneWay
-from grampus.rpc.wire.frames import frame
-from grampus.rpc.wire.tls_handshakes import TURNS_PER_HANDSHAKE
+from tests.integration.tls_nodes import CLUSTER, DAY, Nodes, now
 from tests.support.ports import free_port
 
 pytestmark = pytest.mark.timeout(180)

@@ -5,8 +5,6 @@ from __future__ import annotations
 import json
 
 import msgspec
-from api_node import TOKEN, Node, play
-from people import add_token, add_user, token_id
 
 from grampus.auth.endpoints import attempt_credential, attempt_secret, endpoint_key
 from grampus.auth.tickets import make_ticket
@@ -21,6 +19,8 @@ from grampus.ledger.reservations.commands import ReserveGroups
 from grampus.ledger.runs.commands import BeginLeadership, OpenWorkerSession2, StartAttempts
 from grampus.ledger.services.queries.services import read_service
 from grampus.server.maintenance.orphaned_interpreters import find_orphans
+from tests.integration.api_node import TOKEN, Node, play
+from tests.integration.people import add_token, add_user, token_id
 
 API = "/api/v1"
 KEY = endpoint_key(TOKEN)

@@ -11,11 +11,11 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from cli_node import Call, Node, Puppet, caller, found, newest
 
 from grampus.domain.run import AttemptState
 from grampus.errors import ConditionFailed, InvalidInput, NotFound
 from grampus.sdk.client import Client
+from tests.integration.cli_node import Call, Node, Puppet, caller, found, newest
 
 NOTEBOOK = '{"cells": [], "metadata": {}, "nbformat": 4, "nbformat_minor": 5}'
 

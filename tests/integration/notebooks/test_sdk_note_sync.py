@@ -6,13 +6,13 @@ import io
 import os
 
 import pytest
-from cli_node import found
 
 from grampus.domain.note_sync import Edit
 from grampus.errors import InvalidInput, NotFound, Refused
 from grampus.ids import content_hash
 from grampus.sdk.client import Client
 from grampus.storage.blob_store import LocalBlobStore
+from tests.integration.cli_node import found
 
 
 @pytest.fixture

@@ -13,7 +13,6 @@ import threading
 from contextlib import ExitStack, closing
 
 import pytest
-from cli_node import found
 
 from grampus.domain import note_path
 from grampus.domain.copy_status import Question, Replaced
@@ -27,6 +26,7 @@ from grampus.tasks.notebook.working_copy.sender import CROWDED, NOT_SAVED
 from grampus.tasks.notebook.working_copy.store import PerThread
 from grampus.tasks.notebook.working_copy.task_copy import task_copy
 from grampus.worker.staging.unused_copies import NotebookCopies
+from tests.integration.cli_node import found
 from tests.support.processes.working_copy_race import race
 
 NOTEBOOK = '{"nbformat": 4, "cells": [], "metadata": {"by": "%s"}}'

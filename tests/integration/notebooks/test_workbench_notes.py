@@ -12,13 +12,13 @@ from urllib.parse import quote
 
 import httpx
 import pytest
-from cli_node import TOKEN, Node
-from notebook_servers import Page, notebook_server
 
 from grampus.domain.note_sync import Edit
 from grampus.http_client.address import Address
 from grampus.http_client.transport import Transport
 from grampus.sdk.operations.note_sync import NoteSync
+from tests.integration.cli_node import TOKEN, Node
+from tests.integration.notebook_servers import Page, notebook_server
 
 pytestmark = pytest.mark.workbench
 

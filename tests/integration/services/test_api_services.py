@@ -9,13 +9,13 @@ from typing import Any
 
 import httpx
 import pytest
-from api_node import TOKEN, Node, play, problem_of, shell
-from service_ground import Crew, definition
 
 from grampus.api.backend import GatewayStatus
 from grampus.api.gateway_url import service_url
 from grampus.auth.endpoints import endpoint_key, is_service_token
 from grampus.protocol import ServiceTraffic, VersionTraffic
+from tests.integration.api_node import TOKEN, Node, play, problem_of, shell
+from tests.integration.service_ground import Crew, definition
 
 PAGES = "service: pages\nshell: serve {} $PORT"
 

@@ -13,13 +13,13 @@ from dataclasses import replace
 from pathlib import Path
 
 import httpx
-from api_node import TOKEN, Node, play_live
-from service_ground import definition
 
 from grampus.api.backend import GatewayStatus
 from grampus.clock import SystemClock
 from grampus.rpc.tls import Https
 from grampus.rpc.tls_folder import TlsFolder
+from tests.integration.api_node import TOKEN, Node, play_live
+from tests.integration.service_ground import definition
 
 
 def test_requests_of_the_browser_are_passed_on_to_the_gateway(tmp_path: Path) -> None:

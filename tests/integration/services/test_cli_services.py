@@ -14,8 +14,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from cli_node import Call, Node, caller, found
-from service_ground import Crew
 
 from grampus.api.backend import GatewayStatus
 from grampus.domain.cluster.lease import KEEP
@@ -29,6 +27,8 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.queries.services import read_service
 from grampus.protocol import ServiceTraffic, VersionTraffic
 from grampus.sdk.client import Client
+from tests.integration.cli_node import Call, Node, caller, found
+from tests.integration.service_ground import Crew
 
 #: A definition whose program contains this word ends at once.
 BROKEN = "broken"

@@ -13,8 +13,6 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from tls_nodes import Nodes, now
-from worker_ground import RUN, Scene, play, scene
 
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Endpoint, HealthCheck, Shell, Task
@@ -25,6 +23,8 @@ from grampus.protocol import Assign, EndpointContext, EndpointHealth, Invocation
 from grampus.rpc.tls import NodeTls
 from grampus.worker.endpoints.relay import Relay
 from grampus.worker.joining import ClusterAccess
+from tests.integration.tls_nodes import Nodes, now
+from tests.integration.worker_ground import RUN, Scene, play, scene
 from tests.support.ports import free_port
 from tests.support.processes.warden_ground import until
 

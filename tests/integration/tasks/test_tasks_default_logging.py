@@ -7,9 +7,9 @@ import subprocess
 import sys
 
 import pytest
-from task_bench import Bench
 
 from grampus.domain.workflow import Python
+from tests.integration.task_bench import Bench
 
 LINE = r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3} "
 OWN = "{'version': 1, 'disable_existing_loggers': False, 'root': {'handlers': ['h']}, 'handlers': "

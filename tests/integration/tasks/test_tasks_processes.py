@@ -6,9 +6,9 @@ import signal
 from pathlib import Path
 
 import pytest
-from task_bench import Bench
 
 from grampus.domain.workflow import Python, Shell
+from tests.integration.task_bench import Bench
 
 POOLS = """
 import multiprocessing

@@ -14,13 +14,13 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
-from task_bench import Bench, inline
 
 from grampus.domain.run import Value
 from grampus.domain.workflow import Http, Python, Shell, Sleep, Sql
 from grampus.tasks import runner
 from grampus.tasks.launch import TaskFailure
 from grampus.tasks.results.output import TaskOutput
+from tests.integration.task_bench import Bench, inline
 
 
 @pytest.fixture

@@ -8,11 +8,11 @@ import sys
 from pathlib import Path
 
 import pytest
-from task_bench import Bench
 
 from grampus import shell, workflow
 from grampus.domain.workflow import Shell
 from grampus.tasks.launch import TaskFailure
+from tests.integration.task_bench import Bench
 
 BASH = "if [[ -d / ]]; then words=(one two); echo ${words[1]}"
 

@@ -9,10 +9,10 @@ import pickle
 from pathlib import Path
 
 import pytest
-from task_bench import Bench, inline
 
 from grampus.domain.run import Value
 from grampus.domain.workflow import Python, Shell, Sql
+from tests.integration.task_bench import Bench, inline
 
 
 @pytest.fixture

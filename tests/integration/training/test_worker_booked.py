@@ -8,13 +8,13 @@ import shlex
 import sys
 
 import pytest
-from worker_ground import scene
 
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Resources, Shell
 from grampus.protocol import Kill, Sync
 from grampus.worker.gpus import monitor, reader_process
 from grampus.worker.offer import Offer
+from tests.integration.worker_ground import scene
 from tests.support.fakes.fake_gpus import FakeGpus
 from tests.support.processes.warden_ground import until
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from api_node import Node, play, shell
+from tests.integration.api_node import Node, play, shell
 
 
 def test_the_attempts_of_a_worker_are_listed_until_they_end(tmp_path: Path) -> None:

@@ -13,10 +13,10 @@ from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
-from test_warden_warm_torch import real_folder
-from warm_house import tell
 
 from grampus.tasks.startup.libraries import SHARED, is_read_on_load
+from tests.integration.warm_house import tell
+from tests.integration.workers.test_warden_warm_torch import real_folder
 from tests.support.requirements import OLDER_LIBRARIES
 
 #: For each library: what to import, an expression that does real work, and one that is random.

@@ -6,10 +6,10 @@ import os
 from pathlib import Path
 
 import pytest
-from warm_house import House, tell
 
 from grampus.worker.process.isolation.walls import HiddenPaths
 from grampus.worker.process.warden_messages import Launch
+from tests.integration.warm_house import House, tell
 from tests.support.processes.warden_ground import Ground, play
 
 

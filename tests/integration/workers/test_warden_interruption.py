@@ -6,12 +6,12 @@ import signal
 from contextlib import suppress
 
 import pytest
-import test_worker_reuse
-import warm_house
 
 from grampus.domain.run import AttemptState
 from grampus.worker.core.attempt import outcome
 from grampus.worker.process.process_tree import descendants
+from tests.integration import warm_house
+from tests.integration.workers import test_worker_reuse
 from tests.support.processes.warden_ground import ALL_KINDS, is_alive, play, until
 
 TRAP = "trap 'echo saved; exit 0' TERM; sleep 600 & echo up; wait; sleep 600 & wait"

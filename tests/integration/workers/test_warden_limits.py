@@ -10,12 +10,12 @@ import subprocess
 import sys
 from pathlib import Path
 
-import limit_stories
 import pytest
 
 from grampus.worker.process.cgroup import own_folders
 from grampus.worker.process.limits import homes as homes_module
 from grampus.worker.process.limits.homes import find_homes
+from tests.integration import limit_stories
 
 #: Prints the files that a warden and the stories need.
 LIST_FILES = """import sys, runpy, shutil, encodings.ascii, encodings.idna

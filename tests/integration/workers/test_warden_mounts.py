@@ -10,10 +10,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from warm_house import House
-from warm_house import tell as tell_warm
 
 from grampus.worker.process.process_tree import children
+from tests.integration.warm_house import House
+from tests.integration.warm_house import tell as tell_warm
 from tests.support.processes.warden_ground import Ground, insist_on_namespaces, play, until
 
 pytestmark = [

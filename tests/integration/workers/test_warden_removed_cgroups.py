@@ -7,10 +7,9 @@ import signal
 from contextlib import suppress
 from pathlib import Path
 
-from warm_house import FAMILY, family, tell
-
 from grampus.worker.process import cgroup
 from grampus.worker.process.process_tree import children
+from tests.integration.warm_house import FAMILY, family, tell
 from tests.support.processes.warden_ground import play, until
 
 POLITE = "trap 'echo saved; exit 0' TERM; echo up; sleep 600 & wait"

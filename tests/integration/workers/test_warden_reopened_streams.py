@@ -3,9 +3,9 @@
 import os
 
 import pytest
-import test_worker_reuse
-import warm_house
 
+from tests.integration import warm_house
+from tests.integration.workers import test_worker_reuse
 from tests.support.processes.warden_ground import ALL_KINDS, interpreter, play
 
 SCRIPT = """

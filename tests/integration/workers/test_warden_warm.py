@@ -9,9 +9,9 @@ import sqlite3
 from pathlib import Path
 
 import pytest
-from warm_house import FAMILY, SPARE, House, family, tell
 
 from grampus.worker.process.warden_messages import Started
+from tests.integration.warm_house import FAMILY, SPARE, House, family, tell
 from tests.support.processes.warden_ground import until
 
 

@@ -8,9 +8,9 @@ import signal
 from pathlib import Path
 
 import pytest
-from warm_house import FAMILY, SPARE, House, family, tell
 
 from grampus.worker.process.process_tree import children
+from tests.integration.warm_house import FAMILY, SPARE, House, family, tell
 from tests.support.processes.warden_ground import ALL_KINDS, is_alive, until
 from tests.support.waiting import PATIENCE
 

@@ -7,7 +7,8 @@ import zipfile
 from pathlib import Path
 
 import pytest
-from warm_house import House, tell
+
+from tests.integration.warm_house import House, tell
 
 NATIVE = """
 #include <stdio.h>

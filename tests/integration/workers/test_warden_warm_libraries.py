@@ -5,12 +5,12 @@ import sys
 from types import SimpleNamespace
 
 import pytest
-from warm_house import tell
 
 from grampus.tasks.cache import watcher
 from grampus.tasks.startup.import_variables import CHECKED_IMPORTS, IMPORT_REPORT
 from grampus.worker.process.warden_messages import LaunchSecrets, Limits
 from grampus.worker.warm_pool.libraries import find_unsafe_release
+from tests.integration.warm_house import tell
 from tests.support.processes.warden_ground import until
 
 FORKED = "def forked(): import sys; return 'grampus.worker.warm_pool.libraries' in sys.modules\n"

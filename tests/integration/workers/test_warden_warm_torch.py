@@ -8,9 +8,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from warm_house import tell
 
 from grampus.tasks.launch import LaunchSettings
+from tests.integration.warm_house import tell
 from tests.support.processes.warden_ground import until
 
 #: Like PyTorch, it seeds its generator at random on import, and not again after a fork.
@@ -42,7 +42,8 @@ def import_torch(request, tmp_path, monkeypatch):
         folder = real_folder()
         libraries = {"LD_LIBRARY_PATH": str(folder.parents[1])}  # Where conda keeps MKL.
         monkeypatch.setattr(
-            "warm_house.LaunchSettings", lambda env: LaunchSettings(env | libraries)
+            "tests.integration.warm_house.LaunchSettings",
+            lambda env: LaunchSettings(env | libraries),
         )
     return f"import sys; sys.path.append({str(folder)!r})\nimport torch\n"
 

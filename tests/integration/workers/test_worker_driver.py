@@ -13,8 +13,6 @@ from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
-from tls_nodes import DAY, Nodes, now
-from worker_ground import RUN, Peer, Scene, play, scene
 
 from grampus.domain.run import FINAL_ATTEMPT, INLINE_LIMIT, AttemptState, Value
 from grampus.domain.workflow import Python, Shell, Sleep
@@ -27,6 +25,8 @@ from grampus.worker import shutdown, warden_deaths, warden_supervisor
 from grampus.worker.core.attempt import Stage
 from grampus.worker.process.process_tree import find_marked
 from grampus.worker.warden_client import WardenClient
+from tests.integration.tls_nodes import DAY, Nodes, now
+from tests.integration.worker_ground import RUN, Peer, Scene, play, scene
 from tests.support.waiting import PATIENCE
 
 

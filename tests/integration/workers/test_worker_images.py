@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
-from worker_ground import scene
 
 from grampus.cli.doctor.image_checks import check_images
 from grampus.clock import SystemClock
@@ -30,6 +29,7 @@ from grampus.worker.staging.environments.images.gpu_driver import GpuDriver, fin
 from grampus.worker.staging.environments.images.image_files import adapt
 from grampus.worker.staging.environments.images.sandbox import base_variables, enter
 from grampus.worker.teams.folders import TeamFolders
+from tests.integration.worker_ground import scene
 from tests.support.fakes.tiny_images import make_podman
 
 pytestmark = pytest.mark.images

@@ -7,12 +7,11 @@ import re
 import zipfile
 from unittest.mock import Mock
 
-from worker_ground import RUN, play
-
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Python, Shell
 from grampus.protocol import ReadLog
 from grampus.worker.staging.staged_attempts import CORE_DUMPS
+from tests.integration.worker_ground import RUN, play
 from tests.unit.worker.test_worker_output_failure_reason import torchrun_footer
 
 SOURCE = r"""
