@@ -34,6 +34,7 @@ from grampus.sdk.declare import Duration, first_line
 from grampus.sdk.dynamic.current import current_caller, submit
 from grampus.sdk.dynamic.futures import Future
 from grampus.sdk.loop_variables import LoopVariables
+from grampus.sdk.notices import WarningNote
 from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import HEAD, FieldReader, read_deadline, read_notify
 from grampus.sdk.tracing.known_options import checks_options
@@ -596,11 +597,12 @@ def _params(reader: FieldReader, function: Callable[..., Any]) -> list[Param]:
         if name in hints:
             schema = schema_of(resolved(hints[name], function.__globals__))
             if has_constraints(hints[name], function.__globals__):
-                reader.add_problem(
-                    field,
+                text = (
                     f"only the type of `{name}` is checked, not its constraints. To enforce them,"
-                    " make it a field of a pydantic model, and take that model as the param",
+                    " make it a field of a pydantic model, and take that model as the param"
                 )
+                file, line = reader.places.get("", (None, None))
+                reader.notes.append(WarningNote(text, file, line, field=field))
         else:
             schema = Schema("str") if required else _inferred(parameter.default)
         if fault := json_fault(default):

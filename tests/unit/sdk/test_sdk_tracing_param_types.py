@@ -127,7 +127,7 @@ class Limits(BaseModel):
     rows: PositiveInt = 10
 
 
-def test_constraints_that_nothing_checks_are_refused() -> None:
+def test_constraints_that_nothing_checks_get_a_warning() -> None:
     @workflow
     def flow(
         rows: Annotated[int, Field(ge=0, le=1000)],
@@ -139,8 +139,10 @@ def test_constraints_that_nothing_checks_are_refused() -> None:
         sleep(1)
 
     found = flow.trace()
-    assert [each.field for each in found.problems] == ["params.rows", "params.ids", "params.code"]
-    assert "pydantic model" in found.problems[0].message
+    assert found.problems == ()
+    assert [each.field for each in found.notes] == ["params.rows", "params.ids", "params.code"]
+    assert str(found.notes[0]).startswith("warning: ")
+    assert "pydantic model" in found.notes[0].message
 
 
 def test_without_an_annotation_the_default_says_the_type() -> None:
