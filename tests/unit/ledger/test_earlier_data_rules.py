@@ -251,6 +251,8 @@ def test_a_template_that_kept_its_braces_is_not_filled_in_silently(site, task_wi
     site.publish("w", task_with(escape(text)))
     assert "To keep the braces" in problems_of(site, Workflow("w", (task_with(text),)))
     assert problems_of(site, Workflow("w", (task_with(escape(text)),))) == ""
+    assert "add a space" in problems_of(site, Workflow("w", (task_with(text),)))
+    assert problems_of(site, Workflow("w", (task_with("{{  tick.date }}"),))) == ""
     site.publish("w", task_with(escape(text)), data_rules=3)
     assert problems_of(site, Workflow("w", (task_with(text),))) == ""
 
@@ -305,6 +307,17 @@ def test_conditions_name_the_affected_workflows_until_they_are_published_again(s
     }
     site.publish("report", reads(TODAY), data_rules=3, **FOLLOWER)
     assert judge_earlier(site.queries(), "report") is None
+
+
+def test_a_condition_names_a_workflow_whose_template_keeps_its_braces(site):
+    """These warnings are those that 0.7 has stored."""
+    unfilled = "template('{{ tick.date }}') keeps its braces as an argument in this format. To fill"
+    site.publish("braces", PLAIN, warnings=(unfilled,))
+    site.publish("typed", PLAIN, warnings=("params.d: show() gets the date in `x` as plain JSON",))
+    upgrade(site)
+    assert list_earlier_users(site.queries()) == ["braces", "load"]
+    assert "template() keeps its braces" in judge_earlier(site.queries(), "braces").cause
+    assert judge_earlier(site.queries(), "typed") is None
 
 
 def test_a_definition_from_the_http_api_does_not_count_as_an_earlier_one():

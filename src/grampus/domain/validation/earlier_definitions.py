@@ -67,7 +67,8 @@ def check_successor(earlier: Workflow, new: Workflow) -> Iterator[Problem]:
                 yield Problem(
                     f"the published version passes template({text[:100]!r}) with its braces, but"
                     f" templates are now filled in. To keep the braces, pass {text[:100]!r} without"
-                    " template(). To fill it in, publish that once, and then put template() back",
+                    " template(). To confirm that it should be filled in, add a space inside the"
+                    " braces",
                     field=f"tasks.{task.name}",
                 )
 

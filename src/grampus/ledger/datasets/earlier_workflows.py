@@ -24,11 +24,13 @@ SELECT w.name, v.content FROM json_each(?) j CROSS JOIN workflow w ON w.name = j
 CROSS JOIN workflow_version v ON v.name = w.name AND v.version = w.version
 WHERE NOT w.deleted AND CAST(v.content AS TEXT) ->> 'data_rules' IS NULL
 """
-_WITH_DATASETS = """
+#: Part of the warning that a definition has if it passes a `template()` that isn't filled in.
+_UNFILLED = "keeps its braces as an argument"
+_CANDIDATES = """
 SELECT w.name FROM workflow w CROSS JOIN workflow_version v USING (name, version)
 WHERE NOT w.deleted AND (?1 IS NULL OR w.name IN (SELECT value FROM json_each(?1)))
 AND (instr(v.content, CAST('"reads":' AS BLOB))
-    OR instr(v.content, CAST('"writes":' AS BLOB)))
+    OR instr(v.content, CAST('"writes":' AS BLOB)) OR instr(v.content, CAST(?2 AS BLOB)))
 AND CAST(v.content AS TEXT) ->> 'data_rules' IS NULL ORDER BY w.name
 """
 
@@ -40,11 +42,11 @@ def read_earlier(queries: RunQueries, names: Sequence[str]) -> dict[str, Workflo
 
 
 def list_earlier_users(queries: RunQueries, among: list[str] | None = None) -> list[str] | None:
-    """Returns those that may use datasets, or None while the earlier rules still apply."""
+    """Returns those that may be affected, or None while the earlier rules still apply."""
     if knows_earlier_rules(queries.database):
         return None
     names = None if among is None else as_json(among)
-    return [name for (name,) in queries.database.query(_WITH_DATASETS, (names,))]
+    return [name for (name,) in queries.database.query(_CANDIDATES, (names, _UNFILLED))]
 
 
 def judge_earlier(queries: RunQueries, name: str) -> Condition | None:
@@ -67,6 +69,9 @@ def judge_earlier(queries: RunQueries, name: str) -> Condition | None:
     elif waits := find_new_waits(workflow):
         change = "it needs a change before you can publish it again"
         remedy = f"{waits[0].message}. Then publish it again"
+    elif any(_UNFILLED in each for each in workflow.warnings):
+        change = "its template() keeps its braces, although templates are now filled in"
+        remedy = "publish it again. The error says how to keep the braces, or to fill it in"
     elif own_dates and written:
         change = f"a run by hand no longer reloads a date of {', '.join(written)}"
         remedy = "pass --tick when you correct a date, and publish it again"
