@@ -242,7 +242,7 @@ def test_a_path_above_a_single_file_gets_a_warning(tmp_path, up, lines):
         ("", r"format: is missing: add the lines `format: 3` and `workflows"),
         ("workflows: [.]", r"is missing: add .* under `exclude`.* project's root.*@latest"),
         ("format: 1", r"format: 1 is no longer supported: .* under `exclude`"),
-        ("format: 2\nworkflows: [.]", r"format: 2 is .*: write `format: 3`.*@latest"),
+        ("format: 2\nworkflows: [.]", r"format: 2 is .*: write `format: 3`.*@latest.*--dry-run"),
         ("format: 4\nworkflows: [.]", "not a known format"),
     ],
 )

@@ -10,7 +10,7 @@ from grampus.system.text_files import display_path
 
 _NEW_RULES = (
     "Each date must then name its own partitions in `reads`, or read `NAME@latest`, and a run by"
-    " hand needs --tick to reload a date. `grampus workflow validate .` lists what to change"
+    " hand needs --tick to reload a date. `grampus deploy --dry-run` lists what to change"
 )
 #: The steps for a project without `format`, which sent only the files that its workflows named.
 UPGRADE = (
