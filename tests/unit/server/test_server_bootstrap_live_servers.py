@@ -7,7 +7,7 @@ from pathlib import Path
 
 from grampus.domain.cluster.member import Member
 from grampus.server.bootstrap.identity import ServerIdentity
-from grampus.server.bootstrap.live_servers import _is_live
+from grampus.server.bootstrap.live_servers import _ask
 from tests.support.looped import looped
 from tests.support.ports import free_port
 
@@ -27,10 +27,10 @@ async def test_a_server_that_closes_the_connection_at_once_counts_as_running(
 
     port = free_port()
     async with await asyncio.start_server(hang_up, "127.0.0.1", port):
-        assert await _is_live(place(tmp_path), Member(2, "b", "127.0.0.1", 3, port))
+        assert await _ask(place(tmp_path), Member(2, "b", "127.0.0.1", 3, port)) is not None
 
 
 @looped
 async def test_an_address_without_a_listener_counts_as_stopped(tmp_path: Path) -> None:
     member = Member(2, "b", "127.0.0.1", 3, free_port())
-    assert not await _is_live(place(tmp_path), member)
+    assert await _ask(place(tmp_path), member) is None
