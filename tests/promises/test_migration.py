@@ -10,7 +10,7 @@ import tarfile
 from contextlib import ExitStack, closing
 from itertools import count
 from pathlib import Path
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import msgspec
 import pytest
@@ -156,6 +156,16 @@ def test_a_full_disk_changes_nothing(archive, tmp_path):
         migrate(folder)
     assert state(folder) == before
     assert not [*folder.rglob("repair"), *folder.glob(BEFORE_UPGRADE)]
+
+
+def test_the_copy_and_what_is_kept_are_durable_before_the_switch(tmp_path):
+    folder, disk = unpack(NODE, tmp_path), Mock(wraps=Disk())
+    migrate_node(folder, disk)
+    calls = [(name, arguments[0]) for name, arguments, _ in disk.method_calls]
+    switch = [name for name, _ in calls].index("rename")
+    kept = folder / BEFORE_UPGRADE
+    assert {path for _, path in calls[:switch]} >= {calls[switch][1], kept, *kept.rglob("*")}
+    assert calls[switch + 1 :] == [("sync_folder", folder / "ledger")]
 
 
 def test_a_node_waits_for_a_program_that_has_its_ledger_open(tmp_path):
