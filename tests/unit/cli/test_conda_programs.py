@@ -6,6 +6,7 @@ import pytest
 from typer.testing import CliRunner
 
 from grampus.cli.app import app
+from grampus.errors import InvalidInput
 
 WORKFLOWS = {
     "w.yaml": "workflow: w\nrequires: env.yml\ntasks: {a: {shell: date}}",
@@ -38,10 +39,9 @@ def validate(environment, file="w.yaml"):
 
 @pytest.mark.parametrize("environment", WITH_PROGRAMS)
 @pytest.mark.parametrize("file", WORKFLOWS)
-def test_packages_beside_programs_get_a_warning_unless_they_are_under_pip(environment, file):
-    printed = validate(environment, file)
-    assert printed.count("warning: env.yml") == 1
-    assert "bwa, proj. List Python packages under `pip:`" in printed
+def test_packages_beside_programs_have_to_be_under_pip(environment, file):
+    with pytest.raises(InvalidInput, match=r"bwa, proj\. List Python packages under `pip:`"):
+        validate(environment, file)
     assert "env.yml" not in validate("channels: [bioconda]\ndependencies: [pip, pip: [pysam]]")
 
 

@@ -55,11 +55,9 @@ _BRACKETS = re.compile(r"""\[\s*version\s*=\s*(["']?)([^"'\]]+)\1\s*\]""")
 _CLAUSE = re.compile(r"(==|!=|<=|>=|~=|<|>|=)?([0-9][\w.!+]*?)(\.?\*)?")
 
 
-def read_conda(
-    text: str, note: Callable[[str], None], warn: Callable[[str], None]
-) -> tuple[list[str], list[str]]:
+def read_conda(text: str, note: Callable[[str], None]) -> tuple[list[str], list[str]]:
     """Returns the lines for pip in a file of conda, and its problems. `note` gets what the user
-    should know about the translation, and `warn` says that it may install the wrong packages."""
+    should know about the translation."""
     try:
         document = load_yaml(text)
     except (yaml.YAMLError, RecursionError, ValueError) as error:
@@ -84,7 +82,7 @@ def read_conda(
     names, remarks = ", ".join(dict.fromkeys(translation.names)), translation.changes
     used = map(_channel_name, [*channels, *translation.channels])
     if with_programs := _PROGRAM_CHANNELS.intersection(used):
-        warn(
+        problems.append(
             f"workers install from PyPI or your index, not from {min(with_programs)}, and these"
             f" names may mean unrelated packages there: {names}. List Python packages under `pip:`."
             " For programs, use `image`, or `micromamba run` in a shell task"

@@ -25,7 +25,6 @@ from grampus.domain.definition.requirements import (
     is_path,
 )
 from grampus.errors import InvalidInput, Problem
-from grampus.sdk.notices import WarningNote
 from grampus.sdk.tracing.conda_files import read_conda
 from grampus.sdk.tracing.project_files import PDM_EXPORT, POETRY_EXPORT, UV_EXPORT, read_project
 from grampus.sdk.tracing.uv_projects import (
@@ -162,7 +161,7 @@ class _Reader:
         text, suffix = _read_text(file, place), file.suffix.lower()
         note = partial(self._add_note, place)
         if suffix in (".yaml", ".yml"):
-            lines, problems = read_conda(text, note, partial(note, kind=WarningNote))
+            lines, problems = read_conda(text, note)
             self.problems += [Problem(problem, place, None, "dependencies") for problem in problems]
         elif suffix == ".toml":
             _, extras, group = selection.groups("") if selection else ("", "", "")
@@ -182,8 +181,8 @@ class _Reader:
             return _logical_lines(text)
         return [(None, text) for line in lines for _, text in _logical_lines(line)]
 
-    def _add_note(self, place: str, text: str, kind: type[Problem] = Problem) -> None:
-        if (note := kind(text, place)) not in self._notes:
+    def _add_note(self, place: str, text: str) -> None:
+        if (note := Problem(text, place)) not in self._notes:
             self._notes.append(note)
 
 
