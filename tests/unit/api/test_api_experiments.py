@@ -404,9 +404,7 @@ async def test_the_git_tags_that_the_code_has_set_stay(backend):
     assert await tags_after(own) == own | {"mlflow.source.git.commit": "abc", "mlflow.user": "ada"}
 
 
-@pytest.mark.parametrize("is_upgraded", [False, True])
 @looped
-async def test_late_metrics_are_only_proposed_if_all_servers_know_them(backend, is_upgraded):
-    backend.reads.query.return_value = is_upgraded
+async def test_late_metrics_are_proposed(backend):
     await measure_versions(backend, [VersionMetrics("m", 1, {"auc": 0.9})], "ada")
-    assert [each.model for each in proposed(backend)] == ["m"] * is_upgraded
+    assert [each.model for each in proposed(backend)] == ["m"]

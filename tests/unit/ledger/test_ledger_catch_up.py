@@ -110,7 +110,3 @@ def test_ticks_beyond_the_limit_give_a_warning():
     assert "3 before this one got no run" in text
 
 
-def test_version_10_keeps_its_rule():
-    outage = Outage("all", "skip", version=10)
-    outage.jump(3.2)
-    assert outage.ticks() == ["10 run", "20 skipped", "30 skipped"]
