@@ -10,7 +10,7 @@ from __future__ import annotations
 import msgspec
 
 from grampus.domain import workflow
-from grampus.domain.definition.feature_versions import FIRST_STATED_VERSION, MISSING_OUTPUTS_VERSION
+from grampus.domain.definition.feature_versions import MISSING_OUTPUTS_VERSION
 from grampus.domain.graph import otherwise_named, references_of
 from grampus.domain.required_version import NEW_FEATURES, Feature, newest_used
 from grampus.domain.strict_rules import has_conditions
@@ -21,7 +21,6 @@ from grampus.domain.workflow import HOLDOUT_CALL, Python, Task, Workflow
 
 #: Earlier workers lack these functions.
 _CALL_VERSIONS = {HOLDOUT_CALL: 12, EXPORT_CALL: 14}
-_STATED_FEATURES = tuple(new for new in NEW_FEATURES if new.version >= FIRST_STATED_VERSION)
 _UNSENT = {name: getattr(PLAIN_TASK, name) for name, each in TASK_OPTIONS.items() if not each.sent}
 #: A task alone uses no feature of these.
 _OUTSIDE_OF_TASKS = ("Workflow", "Schedule", "Service", "Notify")
@@ -44,7 +43,7 @@ def _trace_of(feature: Feature) -> str:
 
 def _group_by_trace() -> dict[str, list[Feature]]:
     groups: dict[str, list[Feature]] = {}
-    for feature in _STATED_FEATURES:
+    for feature in NEW_FEATURES:
         if feature.field.partition(".")[0] not in _OUTSIDE_OF_TASKS:
             groups.setdefault(_trace_of(feature), []).append(feature)
     return groups

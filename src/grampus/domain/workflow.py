@@ -797,11 +797,6 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
             )
         )
 
-    def has_unsorted_values(self) -> bool:
-        """Returns True if releases before apply version 9, which sort all dicts, would encode the
-        workflow differently."""
-        return self.content() != _ENCODER.encode(self)
-
 
 _ENCODER = msgspec.json.Encoder(order="sorted")
 _DECODER = msgspec.json.Decoder(Workflow)

@@ -26,13 +26,13 @@ from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.pools.commands import SetPool
 from grampus.ledger.runs import events
 from grampus.ledger.runs.commands import (
+    ApplyWorkflow2,
     BeginLeadership,
     CancelRun,
     DrainWorker,
     OpenWorkerSession2,
     Refusal,
     SubmitRun,
-    apply_workflow_command,
     pack_definition,
 )
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -150,7 +150,7 @@ class Stage(World):
         for name in names:
             self.now += 1
             packed = pack_definition(read(task_file(name, text)).content())
-            self.propose(apply_workflow_command(self.now, name, newest(), packed))
+            self.propose(ApplyWorkflow2(self.now, name, newest(), packed))
             self.propose(SubmitRun(self.now, name, name, 1, b"{}", name, 0, self.now))
 
     def do_service(self, name, text):

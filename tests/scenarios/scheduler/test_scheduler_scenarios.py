@@ -35,6 +35,7 @@ from grampus.ledger.keys.values import KeysChanged
 from grampus.ledger.pools.commands import SetPool
 from grampus.ledger.runs import events as facts
 from grampus.ledger.runs.commands import (
+    ApplyWorkflow2,
     BeginLeadership,
     CancelRun,
     DeclareLost,
@@ -48,7 +49,6 @@ from grampus.ledger.runs.commands import (
     RetryRun,
     StartAttempts,
     SubmitRun,
-    apply_workflow_command,
     pack_definition,
 )
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -323,7 +323,7 @@ class Stage(World):
         self.flow = name
         needs = required_apply_version(workflow)
         packed = pack_definition(workflow.content())
-        self.propose(apply_workflow_command(self.now, name, needs, packed))
+        self.propose(ApplyWorkflow2(self.now, name, needs, packed))
 
     def open(self, name: str, slots: int, group: str, leased: bool) -> None:
         instance = f"i{len(self.log)}"

@@ -25,7 +25,7 @@ from grampus.ledger.backfills.queries import list_backfills
 from grampus.ledger.deployments.commands import Deployment, Outcome, deploy_commands
 from grampus.ledger.deployments.history import read_earlier
 from grampus.ledger.links.queries import count_outdated, read_outdated
-from grampus.ledger.runs.commands import apply_workflow_command, pack_definition
+from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
 from tests.support.worlds.deadline_world import ms
 from tests.support.worlds.waiting_world import Waiting
 
@@ -114,7 +114,7 @@ class Dates(Waiting):
     def deploy(self, *workflows, source="shop", **options):
         """Deploys and prunes. Returns the notes and refusals."""
         members = [
-            apply_workflow_command(
+            ApplyWorkflow2(
                 self.now, each.name, required_apply_version(each), pack_definition(each.content())
             )
             for each in workflows

@@ -1,11 +1,9 @@
-"""Which apply version a definition needs. What servers of apply version 1 can read is written here,
+"""Which apply version a definition needs. What the previous release can read is written here,
 so that nobody adds to it by chance: they would end."""
 
 from __future__ import annotations
 
 from typing import Any, get_args, get_type_hints
-
-import pytest
 
 from grampus.domain import required_version, workflow
 from grampus.domain.definition.version import DEFINITIONS_VERSION
@@ -13,39 +11,60 @@ from grampus.domain.templates.expressions.sandbox import FILTERS, METHODS
 from grampus.domain.templates.references import ROOTS, TICK_FIELDS
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger import versions
-from grampus.ledger.runs.commands import ApplyWorkflow, ApplyWorkflow2, apply_workflow_command
 
 #: By struct: its fields, and the values of those that have a few only.
 RELEASED = {
-    "Workflow": "name tasks params schedule on_failure=stop on_failure=continue max_active_runs"
-    " overlap=allow overlap=skip overlap=queue overlap=cancel_old timeout description bundle",
-    "Task": "name action after retry timeout lease group slots priority env cwd max_lost python"
-    " grace description",
-    "Param": "name type=str type=int type=float type=bool type=date type=list type=json default"
-    " required description",
+    "Workflow": "name tasks params schedule on_failure=continue on_failure=stop max_active_runs"
+    " overlap=allow overlap=cancel_old overlap=queue overlap=skip timeout"
+    " description bundle service notify deadline schedules returns tags owners"
+    " max_active_tasks warnings tested_params airflow_rules is_job max_failed_runs"
+    " atomic renamed_from imported_from why_unshared data_rules",
+    "Task": "name action after retry timeout lease group slots priority env cwd max_lost"
+    " python grace description endpoint resources spark requires secrets either"
+    " failed ended cleanup optional when map max_parallel max_failed poll pool pools"
+    " strict connections reuse labels nodes checkpoints preemptible stall image"
+    " mounts files mlflow cache keep dynamic airflow model task_group reads writes"
+    " batch engine",
+    "Param": "name type=bool type=date type=datetime type=decimal type=dict type=duration"
+    " type=float type=int type=json type=list type=str default required description"
+    " items nullable choices any_of fields keys json_schema",
     "Retry": "max delay factor max_delay jitter on_exit on_exception",
-    "Schedule": "cron every tz missed=latest missed=none missed=all overlap=allow overlap=skip"
-    " overlap=queue overlap=cancel_old start end",
+    "Schedule": "cron every tz missed=all missed=latest missed=none overlap=allow"
+    " overlap=cancel_old overlap=latest overlap=queue overlap=skip start end event"
+    " where params not_on after per strict inherits_tz paused order_only assets"
+    " overlap_by followers",
     "Shell": "command",
-    "Python": "call args",
-    "Http": "url method headers body json expect",
-    "Sql": "url statement file params max_rows",
+    "Python": "call args computed",
+    "Http": "url method headers body json expect connection expect_body reject_body",
+    "Sql": "url statement file params max_rows transaction out_params",
     "Sleep": "duration",
+    "Notebook": "path file version params kernel folder report",
+    "Serve": "model alias version batch rows",
+    "Score": "model source target part parts columns keep batch params rename on_error=fail"
+    " on_error=mark version_column",
+    "StartWorkflow": "name params call untyped classes",
+    "Wait": "file until after tick strict allow_missing order_only period newest",
+    "Approve": "text fields who second expires to",
 }
 #: What expressions may call: a schedule whose default an old leader cannot read starts nothing.
 CALLED = (
-    "abs capitalize count d default dictsort first float int items join last length list lower map"
-    " max min raw reject rejectattr replace reverse round select selectattr sort string sum title"
-    " tojson trim truncate unique upper urlencode wordcount"
-    " dict.get dict.items dict.keys dict.values list.count list.index"
-    " str.capitalize str.casefold str.count str.endswith str.find str.index str.isalnum str.isalpha"
-    " str.isdigit str.islower str.isupper str.join str.lower str.lstrip str.partition"
-    " str.removeprefix str.removesuffix str.rfind str.rpartition str.rsplit str.rstrip str.split"
-    " str.splitlines str.startswith str.strip str.swapcase str.title str.upper"
+    "abs capitalize count d default dictsort ds_expand ds_list ds_number file first"
+    " float floor int items join last length list lower map max min raw reject"
+    " rejectattr replace reverse round select selectattr shift sort strftime string"
+    " sum through title tojson trailing trim truncate unique upper urlencode"
+    " wordcount dict.get dict.items dict.keys dict.values list.count list.index"
+    " str.capitalize str.casefold str.count str.endswith str.find str.index"
+    " str.isalnum str.isalpha str.isdigit str.islower str.isupper str.join str.lower"
+    " str.lstrip str.partition str.removeprefix str.removesuffix str.rfind"
+    " str.rpartition str.rsplit str.rstrip str.split str.splitlines str.startswith"
+    " str.strip str.swapcase str.title str.upper"
 )
 #: What expressions can name.
-NAMED = "params tasks tick run"
-TICK = "date time iso timestamp ms year month day hour minute second weekday yesterday tomorrow tz"
+NAMED = "connections item params run secrets tasks tick"
+TICK = (
+    "covered date day end hour iso minute month ms second start time timestamp"
+    " tomorrow tz weekday year yesterday"
+)
 
 
 def held(struct: type[Any]) -> set[str]:
@@ -59,7 +78,7 @@ def held(struct: type[Any]) -> set[str]:
     return found
 
 
-def test_lists_every_feature_after_the_first_version() -> None:
+def test_lists_every_feature_after_the_previous_release() -> None:
     structs = [workflow.Workflow, workflow.Task, workflow.Param, workflow.Retry, workflow.Schedule]
     structs += get_args(workflow.Action)
     released = {f"{name}.{field}" for name, fields in RELEASED.items() for field in fields.split()}
@@ -80,25 +99,9 @@ def test_lists_every_feature_after_the_first_version() -> None:
     assert max(new.version for new in required_version.NEW_FEATURES) == DEFINITIONS_VERSION
 
 
-def test_uses_the_first_command_without_new_features(monkeypatch: pytest.MonkeyPatch) -> None:
-    plain = Workflow("w", (Task("a", Shell("true")),))
-    odd = Workflow("w", (Task("a", Shell("true"), slots=3),))
-    slots = required_version.Feature(
-        3, "Task.slots", "slots", lambda w: any(t.slots > 1 for t in w.tasks)
-    )
-    notes = required_version.Feature(2, "Workflow.note", "notes", lambda w: True)
-    monkeypatch.setattr(required_version, "NEW_FEATURES", (slots,))
-    assert (
-        required_version.required_apply_version(plain),
-        required_version.required_apply_version(odd),
-    ) == (1, 3)
-    assert isinstance(
-        apply_workflow_command(1, "w", required_version.required_apply_version(plain), b""),
-        ApplyWorkflow,
-    )
-    assert apply_workflow_command(
-        1, "w", required_version.required_apply_version(odd), b""
-    ) == ApplyWorkflow2(1, "w", 3, b"")
-    monkeypatch.setattr(required_version, "NEW_FEATURES", (slots, notes))
-    assert required_version.describe_new_features(odd, 1) == "this workflow needs slots, notes"
-    assert required_version.describe_new_features(odd, 2) == "this workflow needs slots"
+def test_only_a_new_feature_waits_for_all_servers() -> None:
+    plain = Workflow("w", (Task("a", Shell("true"), cache=True),), service=workflow.Service())
+    exposed = Workflow("w", plain.tasks, service=workflow.Service(exposed=True))
+    assert required_version.required_apply_version(plain) == 14
+    assert required_version.required_apply_version(exposed) == 15
+    assert required_version.describe_new_features(exposed, 14) == "this workflow needs `exposed`"

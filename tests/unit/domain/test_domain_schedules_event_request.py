@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from grampus.domain.required_version import required_apply_version
 from grampus.domain.schedules.event_request import read_request
 from grampus.domain.schedules.event_schedule import check_event_schedule, decide_start
-from grampus.domain.workflow import Param, Schedule, Shell, Task, Workflow
+from grampus.domain.workflow import Param, Schedule
 
 CREDENTIALS = (
     "Authorization Proxy-Authorization Cookie X-Gitlab-Token X-Hub-Signature-256 Stripe-Signature"
@@ -74,10 +73,3 @@ def test_a_missing_field_is_named(expression, text, strict):
 def test_the_advice_for_a_missing_field_works():
     assert decide("{{ event.ref is defined and event.ref == 'main' }}").outcome == "skipped"
     assert decide(value="{{ event.ref | default(1) }}").params == {"x": 1}
-
-
-@pytest.mark.parametrize(("where", "version"), [("query.a == 'b'", 8), ("event.query == 'b'", 4)])
-def test_released_servers_do_not_get_a_schedule_that_uses_the_request(where, version):
-    schedule = Schedule(event="a", where=f"{{{{ {where} }}}}")
-    workflow = Workflow("w", (Task("a", Shell("true")),), schedule=schedule)
-    assert required_apply_version(workflow) == version

@@ -6,14 +6,12 @@ import json
 from pathlib import Path
 
 import pytest
-from msgspec.structs import replace
 
-from grampus.domain.required_version import required_apply_version
 from grampus.domain.secrets.secret import SecretNames
 from grampus.domain.secrets.secret_names import secret_names
 from grampus.domain.templates.references import References, TemplateError
 from grampus.domain.templates.template import evaluate, references, render
-from grampus.domain.workflow import Http, Python, Shell, Sql, Task, Workflow
+from grampus.domain.workflow import Http, Python, Shell, Sql, Task
 from grampus.sdk.loading.load import load
 from grampus.sdk.loading.yaml.dump import dump
 from grampus.sdk.loading.yaml.file import read_yaml
@@ -75,7 +73,6 @@ def test_loop_variables_of_earlier_definitions_keep_their_meaning() -> None:
     assert render(text, {"params": {"rows": [{"id": 7}]}}, quote=False) == "7"
     task = Task("t", Shell(text), env={"A": text})
     assert secret_names(task) == SecretNames()
-    assert required_apply_version(Workflow("w", (task,))) == 1
 
 
 def test_finds_what_an_attempt_needs() -> None:
@@ -104,10 +101,9 @@ def test_finds_what_an_attempt_needs() -> None:
         '{http: {url: "https://x/", json: {token: "{{ secrets.a }}"}}}',
     ],
 )
-def test_definitions_with_secrets_need_version_4_and_survive_yaml(task: str) -> None:
+def test_definitions_with_secrets_survive_yaml(task: str) -> None:
     (declared,), found = read_yaml(f"workflow: w\ntasks:\n  t: {task}\n", "w.yaml")
     assert found == []
-    assert required_apply_version(replace(declared.workflow, data_rules=0)) == 4
     (again,), found = read_yaml(dump(declared.workflow), "w.yaml")
     assert (again.workflow.content(), found) == (declared.workflow.content(), [])
 

@@ -8,12 +8,11 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from grampus.domain.required_version import required_apply_version
 from grampus.domain.templates.expressions.expression_checks import check
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import evaluate, render, tick_scope
 from grampus.domain.worker_task import needed_definitions
-from grampus.domain.workflow import Param, Python, Shell, Task, Workflow
+from grampus.domain.workflow import Python, Task
 
 PARIS = ZoneInfo("Europe/Paris")
 
@@ -104,14 +103,6 @@ def test_says_what_is_wrong_with_a_value(expression: str, expected: str) -> None
         ("{% raw %}{{ tick.start }}{% endraw %}", 0),
     ],
 )
-def test_old_servers_and_workers_do_not_get_new_expressions(text: str, version: int) -> None:
+def test_old_workers_do_not_get_new_expressions(text: str, version: int) -> None:
     task = Task("a", Python("m:f", {"x": [text]}))
     assert needed_definitions(task) == version
-    assert required_apply_version(Workflow("w", (task,))) == (version or 1)
-
-
-def test_old_leaders_do_not_get_new_expressions_in_defaults() -> None:
-    month = Param("month", default="{{ tick.end | strftime('%Y%m') }}")
-    workflow = Workflow("w", (Task("a", Shell("x {{ params.month }}")),), params=(month,))
-    assert required_apply_version(workflow) == 5
-    assert needed_definitions(workflow.tasks[0]) == 0

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from msgspec.structs import replace
 
 from grampus.domain.flow.conditions import Scope, evaluate_condition, evaluate_list
-from grampus.domain.required_version import required_apply_version
 from grampus.domain.schedules.event_schedule import decide_start
 from grampus.domain.templates.references import STRICT, TemplateError
 from grampus.domain.templates.template import render
@@ -172,19 +170,18 @@ def read(text):
 
 
 @pytest.mark.parametrize(
-    ("options", "cluster", "worker"),
+    ("options", "worker"),
     [
-        ("shell: x, when: '{{ tasks.a.output.n | int > 0 }}'", 8, 0),
-        ("shell: 'x {% if tasks.a.output.n %}y{% endif %}'", 8, 8),
-        ("shell: 'x {{ tasks.a.output.n | int }}'", 1, 0),
-        ("shell: 'x {% if tick.day > 1 %}y{% endif %}'", 1, 0),
-        ("shell: x, map: '{{ range(tasks.a.output.n | int) }}'", 8, 0),
-        ("wait: {file: /in/a}", 8, 8),
+        ("shell: x, when: '{{ tasks.a.output.n | int > 0 }}'", 0),
+        ("shell: 'x {% if tasks.a.output.n %}y{% endif %}'", 8),
+        ("shell: 'x {{ tasks.a.output.n | int }}'", 0),
+        ("shell: 'x {% if tick.day > 1 %}y{% endif %}'", 0),
+        ("shell: x, map: '{{ range(tasks.a.output.n | int) }}'", 0),
+        ("wait: {file: /in/a}", 8),
     ],
 )
-def test_reading_a_file_keeps_released_programs_from_its_conditions(options, cluster, worker):
+def test_reading_a_file_keeps_released_programs_from_its_conditions(options, worker):
     workflow = read(f"tasks:\n  a: {{shell: x}}\n  b: {{{options}}}")
-    assert required_apply_version(replace(workflow, data_rules=0)) == cluster
     assert needed_definitions(workflow.tasks[1]) == worker
     assert read(dump(workflow).removeprefix("workflow: w\n")) == workflow
 

@@ -1,8 +1,8 @@
 """A stored definition keeps the order of the user's dicts, and sorts everything else."""
 
+import msgspec
 import pytest
 
-from grampus.domain.required_version import required_apply_version
 from grampus.domain.workflow import read_workflow
 from grampus.sdk.loading.load import load
 
@@ -48,9 +48,5 @@ tasks:
   get: {http: {url: 'http://localhost', headers: {Z: z, A: a}}}
   ask: {sql: {url: 'sqlite://', statement: 'SELECT :z, :a', params: {z: 1, a: 2}}}
 """
-    assert not read(tmp_path, text).has_unsorted_values()
-
-
-def test_a_service_with_ordered_values_waits_for_all_servers(tmp_path):
-    service = read(tmp_path, "service: s\npython: {call: 'steps:named', args: {z: VALUE}}")
-    assert required_apply_version(service) == 9
+    workflow = read(tmp_path, text)
+    assert workflow.content() == msgspec.json.encode(workflow, order="sorted")

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from grampus.domain import worker_task
 from grampus.domain.required_version import (
-    describe_new_features,
+    NEW_FEATURES,
     newest_used,
-    required_apply_version,
 )
 from grampus.domain.secrets.secret_names import secret_names
 from grampus.domain.strict_rules import with_strict_rules
@@ -26,7 +24,6 @@ def test_a_worker_of_any_release_runs_a_task_whose_rules_are_new() -> None:
         optional=True,
         when="{{ params.live }}",
     )
-    assert required_apply_version(Workflow("w", (ruled,))) == 5
     assert needed_definitions(ruled) == 0
     assert for_worker(ruled) == Task("publish", Shell("publish"), after=("plan", "reuse", "train"))
 
@@ -65,7 +62,7 @@ def test_whatever_a_task_can_have_since_workers_state_it_is_noticed() -> None:
     ]
     for task in new:
         alone = Workflow("", (for_worker(task),))
-        assert needed_definitions(task) == newest_used(worker_task._STATED_FEATURES, alone) == 5
+        assert needed_definitions(task) == newest_used(NEW_FEATURES, alone) == 5
 
 
 def test_missing_outputs_do_not_hide_a_newer_feature() -> None:
@@ -85,7 +82,6 @@ def test_a_task_whose_cleanup_reads_its_output_needs_a_worker_that_reports_parti
         stored = Workflow("w", (make, reader))
         applied = with_strict_rules(stored)
         assert (needs(stored), needs(applied)) == (0, 8)
-        assert describe_new_features(applied, 7) == "this workflow needs partial outputs"
     blind = Workflow("w", (make, Task("b", Shell("rm all"), cleanup="make")))
     assert with_strict_rules(blind) == blind
 

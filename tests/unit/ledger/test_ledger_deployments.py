@@ -20,11 +20,11 @@ from grampus.ledger.deployments.commands import (
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.pools.commands import DeletePool, SetPool
 from grampus.ledger.runs.commands import (
+    ApplyWorkflow2,
     DeleteWorkflow,
     PauseWorkflow,
     SubmitRun,
     SubmitTrial,
-    apply_workflow_command,
     pack_definition,
 )
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -42,7 +42,7 @@ def member(text):
     workflow = msgspec.structs.replace(declared.workflow, bundle=declared.bundle)
     needs, packed = required_apply_version(workflow), pack_definition(workflow.content())
     if workflow.service is None:
-        return apply_workflow_command(1, workflow.name, needs, packed)
+        return ApplyWorkflow2(1, workflow.name, needs, packed)
     return ApplyService(1, workflow.name, needs, packed, None, "ann")
 
 

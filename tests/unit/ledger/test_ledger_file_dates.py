@@ -11,7 +11,7 @@ from grampus.ids import content_hash
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.deployments.commands import Deployment, RecordFileChanges, deploy_commands
 from grampus.ledger.ledger import Ledger
-from grampus.ledger.runs.commands import SubmitTrial, apply_workflow_command, pack_definition
+from grampus.ledger.runs.commands import ApplyWorkflow2, SubmitTrial, pack_definition
 from grampus.ledger.runs.file_dates import find_previous
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -36,7 +36,7 @@ class Cluster(Site):
                 changes = compare_files(self.bundles[old.bundle], files)
                 self.do(RecordFileChanges(at, old.bundle, bundle, changes))
             workflow = Workflow(name, (Task("t", Shell(command)),), bundle=bundle)
-            members.append(apply_workflow_command(at, name, 1, pack_definition(workflow.content())))
+            members.append(ApplyWorkflow2(at, name, 1, pack_definition(workflow.content())))
         if is_trial:
             self.do(SubmitTrial(at, f"r{at}", names, 2, members[0].packed, b"{}", "", 0, at))
         else:

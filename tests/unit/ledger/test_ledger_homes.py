@@ -14,12 +14,12 @@ from grampus.ledger.homes.queries import find_deleted
 from grampus.ledger.keys.join_token_commands import CreateToken, RevokeWorker, UseToken
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.commands import (
+    ApplyWorkflow2,
     DeleteWorkflow,
     OpenWorkerSession,
     StartAttempts,
     SubmitRun,
     SubmitTrial,
-    apply_workflow_command,
     pack_definition,
 )
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -39,7 +39,7 @@ def dag(name, files=1, home=SHOP):
 
 
 def publish(at, workflow):
-    return apply_workflow_command(at, workflow.name, newest(), pack_definition(workflow.content()))
+    return ApplyWorkflow2(at, workflow.name, newest(), pack_definition(workflow.content()))
 
 
 class Site:

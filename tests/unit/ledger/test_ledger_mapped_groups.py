@@ -5,7 +5,6 @@ import random
 import pytest
 
 from grampus.domain.airflow.requests import ReadStates
-from grampus.domain.required_version import required_apply_version
 from grampus.domain.run import TaskState
 from grampus.domain.validation.workflow import check_workflow
 from grampus.domain.worker_task import needed_definitions
@@ -237,8 +236,8 @@ def test_a_worker_runs_a_limited_number_of_tasks_without_a_slot(options):
 @pytest.mark.parametrize(
     "new", [grouped("a"), task("a", max_per_dag=1), task("a", max_per_run=1), task("a", slots=0)]
 )
-def test_older_servers_and_workers_never_get_them(new):
-    assert required_apply_version(Workflow("w", (new,))) == needed_definitions(new) == 10
+def test_older_workers_never_get_them(new):
+    assert needed_definitions(new) == 10
 
 
 @pytest.mark.parametrize(

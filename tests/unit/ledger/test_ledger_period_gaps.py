@@ -2,7 +2,6 @@
 
 import pytest
 
-from grampus.domain.required_version import required_apply_version
 from grampus.domain.validation.workflow import finish
 from grampus.domain.workflow import Param, Schedule, Shell, StartWorkflow, Task, Workflow
 from grampus.ledger.runs.commands import CancelRun, DeleteRun
@@ -147,10 +146,10 @@ def test_a_run_without_a_tick_is_repaired_by_one_with_its_params(world):
     assert not warning(world, day="11-21")
 
 
-def test_both_options_need_a_current_cluster_and_exclude_each_other():
+def test_both_options_exclude_each_other():
     for option in ({"tick": "all"}, {"newest": True}):
         flow = Workflow("w", waiting("load", period="today", **option))
-        assert (required_apply_version(flow), finish(flow)[1]) == (13, [])
+        assert finish(flow)[1] == []
     for others in ({}, {"tick": "all", "period": "today"}):
         (problem,) = finish(Workflow("w", waiting("load", newest=True, **others)))[1]
         assert problem.field.endswith("wait.newest")

@@ -16,7 +16,7 @@ from grampus.ledger.pools.commands import SetPool
 from grampus.ledger.publishing.commands import publish_commands
 from grampus.ledger.publishing.handlers import STAGED_LIFE_MS
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.commands import apply_workflow_command, pack_definition
+from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.services.commands import ApplyService
 from grampus.ledger.versions import newest
@@ -63,7 +63,7 @@ class Site:
 def member(workflow):
     needs, packed = required_apply_version(workflow), pack_definition(workflow.content())
     if workflow.service is None:
-        return apply_workflow_command(1, workflow.name, needs, packed)
+        return ApplyWorkflow2(1, workflow.name, needs, packed)
     return ApplyService(1, workflow.name, needs, packed, None, "ann")
 
 

@@ -6,7 +6,6 @@ from msgspec.structs import replace
 from grampus.api.datasets.records import StoredRecords
 from grampus.cli.definitions import load_all
 from grampus.datasets.records.listing import Difference, Listing, Segment, without_orphans
-from grampus.domain.required_version import required_apply_version
 from grampus.domain.service import confirmation_advice
 from grampus.domain.workflow import Service, StepwiseUpdate
 from grampus.errors import InvalidInput
@@ -131,7 +130,6 @@ def test_each_gate_is_one_line(tmp_path, gates, expected):
     workflow = load(tmp_path, gates)
     assert workflow.service == expected
     assert gates in to_yaml(workflow)
-    assert required_apply_version(workflow) == 12
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ import pytest
 from grampus.domain.workflow import Score, StepwiseUpdate, Task, Workflow
 from grampus.ledger.models.commands import DeleteModelVersion, RollBackModelAlias
 from grampus.ledger.models.queries import explain_rejection, read_model, run_model
-from grampus.ledger.runs.commands import SubmitRun, apply_workflow_command, pack_definition
+from grampus.ledger.runs.commands import ApplyWorkflow2, SubmitRun, pack_definition
 from grampus.ledger.services.commands import (
     ControlUpdate,
     DeleteService,
@@ -187,7 +187,7 @@ def test_an_alias_without_services_skips_deleted_versions() -> None:
 def test_a_rejected_version_reaches_neither_the_service_nor_batch_jobs() -> None:
     book = Book("web", steps=STEPS)
     flow = Workflow("nightly", (Task("score", Score("m@prod", ("in.csv",), "out")),))
-    book.do(apply_workflow_command(book.at, "nightly", 4, pack_definition(flow.content())))
+    book.do(ApplyWorkflow2(book.at, "nightly", 4, pack_definition(flow.content())))
 
     def scored_with(run: str) -> int | None:
         assert book.do(SubmitRun(book.at, run, "nightly", 1, b"{}", "ann", 0, book.at))

@@ -5,7 +5,6 @@ from datetime import datetime
 import pytest
 
 from grampus import cron, shell, task, template, workflow
-from grampus.domain.required_version import required_apply_version
 from grampus.domain.validation.workflow import finish
 from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Param, Python, Schedule, StartWorkflow, Task, Wait, Workflow
@@ -176,8 +175,7 @@ def test_a_deleted_workflow_begins_anew(world):
     assert covered_at(world, "11-02") == tick("11-01 05:00")
 
 
-def test_only_current_servers_and_workers_get_the_template():
-    assert required_apply_version(Workflow("w", (CATCHING_UP,))) == 13
+def test_only_current_workers_get_the_template():
     assert needed_definitions(CATCHING_UP) == 13
 
 

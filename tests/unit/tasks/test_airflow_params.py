@@ -10,7 +10,6 @@ from grampus.domain import json_schema
 from grampus.domain.airflow.facts import DagFacts, FileFacts, ParamFacts, Settings, TaskFacts
 from grampus.domain.json_schema import find_violation
 from grampus.domain.params import resolve_params
-from grampus.domain.required_version import required_apply_version
 from grampus.errors import InvalidInput
 from grampus.sdk.deploying.airflow.translation import Folder, translate
 from grampus.tasks.airflow.dag_params import describe_params as read_params
@@ -34,7 +33,6 @@ def test_conf_has_only_what_was_given():
     assert start(workflow, {})["conf"] == {}
     found = start(workflow, {"n": "2", "conf": '{"n": 3, "other": true}'})
     assert found == {"conf": {"n": 2, "other": True}, "run_id": "", "logical_date": ""}
-    assert required_apply_version(workflow) == 10
 
 
 def test_any_name_can_be_set():

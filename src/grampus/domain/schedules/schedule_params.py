@@ -7,7 +7,6 @@ event starts the run.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from typing import Any
 
 from grampus.domain.param_schema import describe_allowed, normalize_value
@@ -16,7 +15,7 @@ from grampus.domain.scalars.suggestions import did_you_mean, list_names
 from grampus.domain.schedules.event_request import REQUEST_ROOTS
 from grampus.domain.schedules.missing_fields import explain_error
 from grampus.domain.templates.references import WARN, TemplateError, to_text
-from grampus.domain.templates.template import evaluate, is_template, may_contain, texts_in
+from grampus.domain.templates.template import evaluate, is_template, texts_in
 from grampus.domain.workflow import Param, Schedule
 from grampus.errors import Problem
 
@@ -42,19 +41,6 @@ def check_schedule_params(schedule: Schedule, params: Sequence[Param]) -> Iterat
             except ValueError as error:
                 allowed = describe_allowed(declared[name])
                 yield Problem(str(error), field=field, found=repr(value)[:80], allowed=allowed)
-
-
-def uses_request(schedule: Schedule) -> bool:
-    """Returns True if its templates use the headers or the query of a request."""
-    values = [schedule.where, schedule.params, schedule.overlap_by]
-    if not any(may_contain(values, root) for root in REQUEST_ROOTS):
-        return False
-    from grampus.domain.templates.start_expressions import paths_in
-
-    with suppress(TemplateError):
-        paths = (path for text in texts_in(values) if is_template(text) for path in paths_in(text))
-        return any(path[0] in REQUEST_ROOTS for path in paths)
-    return False
 
 
 def check_start_template(

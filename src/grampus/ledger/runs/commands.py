@@ -58,13 +58,12 @@ class ApplyWorkflow(Struct, frozen=True, array_like=True, forbid_unknown_fields=
 class ApplyWorkflow2(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="apply-2"
 ):
-    """Publishes a definition like ApplyWorkflow, if older servers cannot decode it. The command is
-    refused while the ledger is below the apply version `needs`, before the definition is
-    decoded."""
+    """Publishes a definition like ApplyWorkflow. The command is refused while the ledger is below
+    the apply version `needs`, before the definition is decoded."""
 
     at: int
     name: str
-    #: The apply version that the definition needs (`domain.required_version.needs`).
+    #: The apply version that the definition needs (`domain.required_version`).
     needs: int
     packed: bytes
 
@@ -499,16 +498,6 @@ def unpack_definition(packed: bytes) -> bytes:
     if len(content) > CONTENT_LIMIT or not reader.eof:
         raise ValueError(f"a definition has at most {CONTENT_LIMIT} bytes")
     return content
-
-
-def apply_workflow_command(
-    at: int, name: str, needs: int, packed: bytes
-) -> ApplyWorkflow | ApplyWorkflow2:
-    """Returns the command for a definition. A definition without new features uses ApplyWorkflow,
-    so that a cluster with servers of two releases accepts it."""
-    if needs == 1:
-        return ApplyWorkflow(at, name, packed)
-    return ApplyWorkflow2(at, name, needs, packed)
 
 
 _ENCODER = msgspec.msgpack.Encoder()

@@ -32,7 +32,7 @@ from grampus.ledger.deployments.commands import Deployment, Published
 from grampus.ledger.deployments.history import Earlier, EarlierMember, read_earlier
 from grampus.ledger.packages.changes import describe_package_changes
 from grampus.ledger.publishing.commands import Member
-from grampus.ledger.runs.commands import apply_workflow_command
+from grampus.ledger.runs.commands import ApplyWorkflow2
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.commands import ApplyService
 
@@ -114,7 +114,7 @@ async def _read_version(
 def _member(at: int, workflow: Workflow, packed: bytes, each: EarlierMember, by: str) -> Member:
     needs = required_apply_version(workflow)
     if workflow.service is None:
-        return apply_workflow_command(at, workflow.name, needs, packed)
+        return ApplyWorkflow2(at, workflow.name, needs, packed)
     return ApplyService(at, workflow.name, needs, packed, each.replicas, by)
 
 

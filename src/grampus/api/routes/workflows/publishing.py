@@ -56,7 +56,7 @@ from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.workflow import Workflow
 from grampus.errors import MAX_PROBLEMS, InvalidInput, Overloaded, Problem
 from grampus.ledger.publishing.commands import Member, publish_commands
-from grampus.ledger.runs.commands import Refusal, apply_workflow_command
+from grampus.ledger.runs.commands import ApplyWorkflow2, Refusal
 from grampus.ledger.services.apply import MAX_REPLICAS
 from grampus.ledger.services.commands import ApplyService
 from grampus.system.allowance import spend
@@ -237,7 +237,7 @@ async def _member(
     packed = await packed_for_log(backend, workflow, files)
     needs = required_apply_version(workflow)
     if workflow.service is None:
-        return apply_workflow_command(at, workflow.name, needs, packed)
+        return ApplyWorkflow2(at, workflow.name, needs, packed)
     return ApplyService(at, workflow.name, needs, packed, item.replicas, author)
 
 

@@ -29,7 +29,7 @@ from grampus.errors import Refused
 from grampus.ledger.deployments.commands import RecordOrigin, RollBackWorkflow
 from grampus.ledger.deployments.queries import source_of
 from grampus.ledger.packages.changes import describe_package_changes
-from grampus.ledger.runs.commands import apply_workflow_command
+from grampus.ledger.runs.commands import ApplyWorkflow2
 
 router = new_router("/api/v1", wait_until_current, tags=["workflows"])
 
@@ -65,7 +65,7 @@ async def roll_back(
     await check_rights(backend, uploads, workflow)
     at, packed = backend.clock.now(), await packed_for_log(backend, workflow)
     await record_file_changes(backend, [workflow])
-    member = apply_workflow_command(at, name, required_apply_version(workflow), packed)
+    member = ApplyWorkflow2(at, name, required_apply_version(workflow), packed)
     command = RollBackWorkflow(at, name, view.version, member)
     answer = unwrap_answer(await backend.propose(command))
     version, created = msgspec.convert(answer, tuple[int, bool])

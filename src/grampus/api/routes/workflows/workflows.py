@@ -45,9 +45,9 @@ from grampus.domain.required_version import describe_new_features, required_appl
 from grampus.errors import NotFound, Refused
 from grampus.ledger.deployments.queries import read_origin
 from grampus.ledger.runs.commands import (
+    ApplyWorkflow2,
     DeleteWorkflow,
     PauseWorkflow,
-    apply_workflow_command,
 )
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -90,7 +90,7 @@ async def apply_workflow(
     if workflow.service is not None:
         raise Refused(f"{workflow.name} is a service: POST it to /api/v1/services")
     await record_file_changes(backend, [workflow])
-    command = apply_workflow_command(
+    command = ApplyWorkflow2(
         backend.clock.now(), workflow.name, required_apply_version(workflow), packed
     )
     answer = await propose_newer(backend, command, partial(describe_new_features, workflow))
