@@ -16,11 +16,11 @@ from grampus.api.backend import Backend
 from grampus.api.dependencies import AppState
 from grampus.api.notes.kernels import idlest_workers, list_kernels
 from grampus.api.notes.working_copies import linked_folder, list_copies
-from grampus.api.requests.version_support import propose_newer
+from grampus.api.problems import unwrap_answer
 from grampus.api.run_notifier import MAX_STREAMS
 from grampus.domain.access.caller import NODE_USER
 from grampus.domain.access.reservations import refuse_scopes
-from grampus.domain.required_version import describe_new_features, required_apply_version
+from grampus.domain.required_version import required_apply_version
 from grampus.domain.scalars.size import format_size, parse_size
 from grampus.domain.spark import DEFAULT_SPARK, SERVICE_KERNEL
 from grampus.domain.training.engines import LEAST_MEMORY
@@ -141,7 +141,7 @@ async def start_interpreter(
         packed=pack_definition(workflow.content()), params=msgspec.json.encode(params),
         request=content_hash(id.encode()), priority=0, tick=now,
     )  # fmt: skip
-    await propose_newer(backend, command, lambda known: describe_new_features(workflow, known))
+    unwrap_answer(await backend.propose(command))
     return run
 
 
@@ -188,7 +188,7 @@ async def _publish_workflow(backend: Backend, group: str) -> None:
         required_apply_version(workflow),
         pack_definition(workflow.content()),
     )
-    await propose_newer(backend, command, lambda known: describe_new_features(workflow, known))
+    unwrap_answer(await backend.propose(command))
 
 
 async def wait_until_ready(shared: AppState, run: str, seconds: float) -> InterpreterView | None:

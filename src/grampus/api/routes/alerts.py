@@ -63,7 +63,7 @@ from grampus.ledger.vault.queries import list_items
 
 router = new_router("/api/v1", wait_until_current, tags=["alerts"])
 
-_CHANGES = responses(*WRITES, "not-found", "conflict", "version-mismatch")
+_CHANGES = responses(*WRITES, "not-found", "conflict")
 
 
 async def _propose(backend: Backend, command: AlertCommand) -> object:

@@ -41,7 +41,7 @@ async def get_expiry(backend: TheBackend) -> ExpiryAnswer:
     "/cluster/expiry/snapshot",
     operation_id="setSnapshotAge",
     summary="Raise an alert when the newest snapshot is too old",
-    responses=responses(*WRITES, "version-mismatch"),
+    responses=responses(*WRITES),
 )
 async def put_snapshot_age(
     backend: TheBackend, asked: Annotated[SnapshotAgeRequest, json_body()]
@@ -56,7 +56,7 @@ async def put_snapshot_age(
     summary="Renew the cluster's certificate authority",
     description="It keeps its key, so join tokens and earlier copies of `ca.pem` keep working until"
     " they expire.",
-    responses=responses(*WRITES, "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "conflict"),
 )
 async def renew_authority(backend: TheBackend) -> AuthorityAnswer:
     # Imported here, because a node without TLS doesn't load the library.

@@ -49,7 +49,7 @@ async def get_held(state: TheState) -> HeldList:
     operation_id="decideHeld",
     summary="Release or cancel what is held after a restore",
     description="Returns what it has changed. `cancel` also skips cleanup tasks.",
-    responses=responses(*WRITES, "not-found", "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "not-found", "conflict"),
 )
 async def decide_held(
     state: TheState,

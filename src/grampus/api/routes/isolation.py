@@ -26,7 +26,7 @@ async def get_isolation(backend: TheBackend) -> IsolationAnswer:
     "",
     operation_id="setIsolation",
     summary="Turn isolation on or off",
-    responses=responses(*WRITES, "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "conflict"),
 )
 async def set_isolation(
     backend: TheBackend, asked: Annotated[IsolationRequest, json_body()]

@@ -64,7 +64,7 @@ async def get_pool(backend: TheBackend, rights: TheRights, name: Name) -> PoolAn
     operation_id="setPool",
     summary="Create a pool, or change its places or its rate",
     description="Attempts that run go on, also when there are more of them than places.",
-    responses=responses(*WRITES, "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "conflict"),
 )
 async def put_pool(
     backend: TheBackend, name: Name, author: TheAuthor, asked: Annotated[PoolRequest, json_body()]
@@ -87,7 +87,7 @@ async def put_pool(
     summary="Delete a pool that no task uses",
     description="Refused while the newest version of a workflow or an unfinished run has tasks in"
     " the pool.",
-    responses=responses(*WRITES, "not-found", "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "not-found", "conflict"),
 )
 async def delete_pool(backend: TheBackend, name: Name, author: TheAuthor) -> None:
     unwrap_answer(await backend.propose(DeletePool(backend.clock.now(), name, author)))

@@ -55,7 +55,7 @@ def _usage(usage: Usage, visible: Visible) -> QuotaUsageAnswer:
     operation_id="setQuota",
     summary="Create the quota of a team, or change some of its limits",
     description="Running attempts continue, even if they use more than the new quota.",
-    responses=responses(*WRITES, "not-found", "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "not-found", "conflict"),
 )
 async def put_quota(
     backend: TheBackend, pattern: Pattern, asked: Annotated[QuotaRequest, json_body()]
@@ -76,7 +76,7 @@ async def put_quota(
     "/quotas/{pattern}",
     operation_id="deleteQuota",
     summary="Lift all limits of a team",
-    responses=responses(*WRITES, "not-found", "version-mismatch"),
+    responses=responses(*WRITES, "not-found"),
 )
 async def delete_quota(backend: TheBackend, pattern: Pattern) -> None:
     unwrap_answer(await backend.propose(DeleteQuota(backend.clock.now(), pattern)))

@@ -50,7 +50,7 @@ async def get_reservations(backend: TheBackend, rights: TheRights) -> Reservatio
     summary="Reserve worker groups for patterns",
     description="Only these patterns run in the groups, and they run nowhere else. Refused while a"
     " workflow, service, run or worker contradicts this.",
-    responses=responses(*WRITES, "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "conflict"),
 )
 async def reserve_groups(
     backend: TheBackend, author: TheAuthor, asked: Annotated[ReservationRequest, json_body()]
@@ -119,7 +119,7 @@ async def _notices(
     "/reservations",
     operation_id="unreserveGroups",
     summary="End reservations of worker groups",
-    responses=responses(*WRITES, "not-found", "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "not-found", "conflict"),
 )
 async def unreserve_groups(
     backend: TheBackend,

@@ -339,7 +339,7 @@ async def delete_connection(
     operation_id="allowSecret",
     summary="Choose the workflows of a secret, connection or variable, without sending its value",
     description="Its value for `*`, or its only value, is stored for each of the patterns instead.",
-    responses=responses(*_PUT_PROBLEMS, "not-found", "version-mismatch"),
+    responses=responses(*_PUT_PROBLEMS, "not-found"),
 )
 async def allow_secret(
     backend: TheBackend, author: TheAuthor, asked: Annotated[AllowRequest, json_body()]

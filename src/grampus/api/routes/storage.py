@@ -26,7 +26,7 @@ async def get_storage(backend: TheBackend) -> StorageAnswer:
     operation_id="setStorage",
     summary="Keep large data in a bucket",
     description="The server checks its access first. Existing data moves in the background.",
-    responses=responses(*WRITES, "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "conflict"),
 )
 async def put_storage(
     backend: TheBackend, asked: Annotated[StorageRequest, json_body()]
@@ -41,7 +41,7 @@ async def put_storage(
     "/cluster/storage",
     operation_id="unsetStorage",
     summary="Move large data back to the servers",
-    responses=responses(*WRITES, "version-mismatch"),
+    responses=responses(*WRITES),
 )
 async def delete_storage(
     backend: TheBackend,

@@ -10,9 +10,6 @@ from grampus.domain.workflow import AlertKind
 
 #: Kinds of alerts that a rule can name. `worker` belongs to no workflow.
 RuleEvent = AlertKind | Literal["worker"]
-RULE_EVENTS: tuple[str, ...] = (
-    "failed", "succeeded", "recovered", "retry", "lost", "late", "warning", "worker",
-)  # fmt: skip
 
 #: Maximum number of notifications of a channel that have not ended. While the channel cannot be
 #: reached, further alerts wait together. The limit is above one because a receiver may refuse a

@@ -34,12 +34,16 @@ ALERTS = Subject(
         EndTry: notifications.end_try,
         ReportWorker: workers.report_worker,
         DropAlerts: notifications.drop_alerts,
+        AddLabeledAlertRule: rules.add_labeled_rule,
     },
     wraps=[on_events(raise_alerts)],
 )
-LABELS = Subject(commands={AddLabeledAlertRule: rules.add_labeled_rule})
-GPUS = Subject(commands={ReportBrokenGpus: workers.report_broken_gpus})
-TROUBLE = Subject(commands={ReportWorkerTrouble: workers.report_trouble})
+TROUBLE = Subject(
+    commands={
+        ReportWorkerTrouble: workers.report_trouble,
+        ReportBrokenGpus: workers.report_broken_gpus,
+    },
+)
 CHAINS = Subject(
     commands={EndPartialTry: notifications.end_partial_try},
     contains={AfterAlert: apply_after_alert},

@@ -188,11 +188,10 @@ def _read_alerts(
     queries: RunQueries, notification: int, limit: int, first: int = 0
 ) -> list[AlertView]:
     """Returns the alerts of a notification from the revision `first` on."""
-    subject = "a.subject"
     rows = queries.database.query(
         "SELECT a.revision, a.event, a.workflow, a.run, a.task, a.text, a.at, a.duration,"
-        f" a.event = 'failed' AND f.workflow IS NULL AND {subject} IN ('', ?) AND EXISTS"
-        f" (SELECT 1 FROM workflow WHERE name = a.workflow AND deleted = 0), {subject},"
+        " a.event = 'failed' AND f.workflow IS NULL AND a.subject IN ('', ?) AND EXISTS"
+        " (SELECT 1 FROM workflow WHERE name = a.workflow AND deleted = 0), a.subject,"
         " f.workflow IS NOT NULL FROM alert a LEFT JOIN failing f ON f.workflow = a.workflow"
         " WHERE a.notification = ? AND a.revision >= ? ORDER BY a.revision LIMIT ?",
         (SERVICE, notification, first, limit),

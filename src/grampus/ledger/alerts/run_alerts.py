@@ -103,7 +103,7 @@ def raise_alerts(tx: RunTransaction, events: Sequence[object]) -> None:
             _REPORTS[kind](tx, event)
 
 
-#: Events that raise alerts.
+#: The other events that raise alerts.
 _REPORTS: dict[type[Any], Callable[[RunTransaction, Any], None]] = {
     EndpointChanged: report_answer,
     ServiceChanged: report_change,

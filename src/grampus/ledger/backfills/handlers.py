@@ -54,8 +54,8 @@ BACKFILLS = Subject(
         StartBackfill: apply.start_backfill,
         SteerBackfill: apply.steer_backfill,
         FireBackfill: apply.fire_backfill,
+        StartReverseBackfill: apply.start_backfill,
+        StartRepair: apply.start_backfill,
     },
     wraps=[around(refuse_unfinished, DeleteWorkflow), after(forget_oldest, Retain)],
 )
-REVERSE = Subject(commands={StartReverseBackfill: apply.start_backfill})
-REPAIRS = Subject(commands={StartRepair: apply.start_backfill})

@@ -13,7 +13,7 @@ from grampus.ledger.succeeded_ticks.apply import name_in_data
 from grampus.ledger.succeeded_ticks.open_repairs import open_repairs
 from grampus.storage.sqlite import Database
 
-#: `run_tick` has the runs, and `tick` also has earlier runs of schedules.
+#: `run_tick` has the runs. Those of schedules from before that table are only in `tick`.
 _RUNS = """
 SELECT t.tick, r.state FROM run_tick t JOIN run r ON r.id = t.run
     WHERE t.workflow = ?1 AND t.tick BETWEEN ?2 AND ?3 AND t.schedule = ?4 AND r.version > ?6

@@ -135,6 +135,7 @@ BUCKET = Subject(
         ReleaseObject: release_object,
         ForgetObjects: forget_objects,
         ReportBucket: report_bucket,
+        RecordUpload: record_upload,
+        ReportDetour: report_detour,
     },
 )
-DIRECT_ACCESS = Subject(commands={RecordUpload: record_upload, ReportDetour: report_detour})

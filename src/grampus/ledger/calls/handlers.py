@@ -243,12 +243,11 @@ def end_timers(tx: RunTransaction, command: EndTimers) -> int:
 
 
 CALLS = Subject(
-    commands={AddCalls: add_calls},
-    wraps=(
+    commands={AddCalls: add_calls, ParkDriver: park_driver, EndTimers: end_timers},
+    wraps=[
         around(limit_cleanup, ExpireRun),
         around(cancel_call, CancelTask),
         around(refuse_edit, SetTask),
         on_events(move_drivers, DrainWorker),
-    ),
+    ],
 )
-PARKING = Subject(commands={ParkDriver: park_driver, EndTimers: end_timers})

@@ -333,9 +333,8 @@ def record_file_changes(tx: RunTransaction, command: RecordFileChanges) -> str:
     return "recorded"
 
 
-FILE_DATES = Subject(commands={RecordFileChanges: record_file_changes})
 SOURCES = Subject(
-    commands={RecordOrigin: origins.record_origin},
+    commands={RecordOrigin: origins.record_origin, RecordFileChanges: record_file_changes},
     wraps=[after(forget_member, DeleteWorkflow, DeleteService), after(forget_pause, PauseWorkflow)],
 )
 DEPLOYMENTS = Subject(contains={Deploy: deploy, RollBackWorkflow: origins.roll_back_workflow})

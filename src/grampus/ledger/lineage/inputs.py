@@ -1,7 +1,6 @@
 """The data that a run has read: versions of datasets, and inputs of other kinds.
 
 An input is a row of `run_read`, with the source `INPUT`, and the `SourceInput` as JSON for a task.
-Inputs are recorded, because earlier servers would drop them.
 """
 
 from __future__ import annotations

@@ -76,8 +76,3 @@ def explain_unfollowed(db: Database, reference: ModelReference, workflow: str) -
         f"{who} moved {reference} to version {version}, and {stranger}. To accept it, an author of"
         f" {workflow} runs `grampus model alias {model} {alias} {version}`"
     )
-
-
-def find_unfollowed(tx: RunTransaction, reference: ModelReference, workflow: str) -> str:
-    """Like `explain_unfollowed`, for handlers."""
-    return explain_unfollowed(tx.db, reference, workflow)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from grampus.domain.model import ModelReference, read_reference
 from grampus.domain.workflow import Score
 from grampus.ledger.models.followed import (
-    find_unfollowed,
+    explain_unfollowed,
 )
 from grampus.ledger.models.rejections import Definitions, find_rejection
 from grampus.ledger.run_inputs import STARTING, after_deletion, after_start, after_start_by_task
@@ -45,7 +45,7 @@ def keep_models(tx: RunTransaction, run: str) -> None:
         assert isinstance(action, Score)
         reference = read_reference(action.model)
         version = None if reference is None else find_version(tx, reference)
-        if reference is None or version is None or find_unfollowed(tx, reference, found[0]):
+        if reference is None or version is None or explain_unfollowed(tx.db, reference, found[0]):
             continue
         if not find_rejection(ledger, reference.model, reference.alias):
             tx.db.execute(

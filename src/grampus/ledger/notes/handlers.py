@@ -26,8 +26,6 @@ _HANDLERS: dict[type[Any], Handler] = {
     DeleteNote: apply.delete_note,
     RestoreNote: apply.restore_note,
     ForgetNotes: apply.forget_notes,
-}
-_SYNC_HANDLERS: dict[type[Any], Handler] = {
     ChangeNotes: sync_apply.change_notes,
     FreeNoteSpace: history.free_space,
     AddNotePiece: pieces.add_piece,
@@ -43,5 +41,4 @@ def mark_newest(handler: Handler, tx: RunTransaction, command: Any) -> object:
     return answer
 
 
-NOTES = Subject(commands=_HANDLERS)
-SYNC = Subject(commands=_SYNC_HANDLERS, wraps=[around(mark_newest, *_HANDLERS, *_SYNC_HANDLERS)])
+NOTES = Subject(commands=_HANDLERS, wraps=[around(mark_newest, *_HANDLERS)])

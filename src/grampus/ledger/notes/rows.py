@@ -15,8 +15,7 @@ MAX_NOTES = 50_000
 #: Maximum number of notes and folders that one command moves, deletes or forgets, because all later
 #: entries of the log wait for it.
 MAX_NOTES_PER_COMMAND = 1_000
-#: The same for a folder that is moved or deleted, because programs fill
-#: folders with thousands of files.
+#: The same for a folder that is moved or deleted. Programs fill folders with thousands of files.
 MAX_NOTES_IN_FOLDER = 10_000
 FOLDER = "folder"
 

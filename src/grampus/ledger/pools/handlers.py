@@ -143,7 +143,6 @@ def forget_trials(tx: RunTransaction, command: Retain, answer: object) -> None:
 
 
 POOLS = Subject(
-    commands={SetPool: set_pool, DeletePool: delete_pool},
+    commands={SetPool: set_pool, DeletePool: delete_pool, SetPoolRate: set_pool_rate},
     wraps=[around(check_pools, ApplyWorkflow2, SubmitTrial), after(forget_trials, Retain)],
 )
-RATES = Subject(commands={SetPoolRate: set_pool_rate})

@@ -54,6 +54,11 @@ def warn_run(tx: RunTransaction, command: WarnRun) -> None:
         add_warning(tx, command.run, text, index=command.index, counts=False)
 
 
-OF_TEMPLATES = Subject(commands={WarnRun: warn_run})
-WARNINGS = Subject(commands={AnnotateAttempt: annotate_attempt})
-PROCESSES = Subject(commands={RecordProcess: record_process, RecordTransfers: record_transfers})
+WARNINGS = Subject(
+    commands={
+        AnnotateAttempt: annotate_attempt,
+        WarnRun: warn_run,
+        RecordProcess: record_process,
+        RecordTransfers: record_transfers,
+    },
+)

@@ -28,5 +28,4 @@ def needed_by_datasets(db: Database, names: Collection[str]) -> int:
     sql = "SELECT 1 FROM partitioned_version WHERE name = ? LIMIT 1"
     if any(db.one(sql, (name,)) for name in names):
         return PARTITION_VERSION
-    is_compressed = has_new_format(db, names)
-    return COMPRESSION_VERSION if is_compressed else 0
+    return COMPRESSION_VERSION if has_new_format(db, names) else 0

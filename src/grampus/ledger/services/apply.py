@@ -186,14 +186,13 @@ def start_update(
     packed: bytes,
     replicas: int,
     by: str,
-    in_steps: bool = True,
     rollback: str = "",
 ) -> tuple[int, bool] | Refusal:
     """Publishes a definition that was checked, and makes it the version of the service. A
     definition whose earlier version was rejected is tried again.
 
-    If `in_steps` is false, the update replaces the replicas without steps, whatever the definition
-    declares. So does a `rollback`, which is the text for the history."""
+    A `rollback`, which is the text for the history, replaces the replicas without steps, whatever
+    the definition declares."""
     db = tx.db
     answer = _publish(tx, at, name, packed)
     if isinstance(answer, Refusal):
@@ -221,7 +220,7 @@ def start_update(
         if is_new:
             _keep_equal_replicas(tx, name, version)
         if begins_update:
-            begin_steps(tx, at, name, in_steps=in_steps and not rollback and not before[1])
+            begin_steps(tx, at, name, in_steps=not rollback and not before[1])
     if rollback:
         record_change(tx, at, name, "rolled-back", by, reason=rollback)
     else:

@@ -4,7 +4,6 @@
 
 from __future__ import annotations
 
-import msgspec
 from msgspec import Struct
 
 
@@ -55,7 +54,7 @@ class FollowLoad(
     replicas: int
     reason: str
     #: Leaving replicas that no gateway uses, as (run, since when it is leaving). They end.
-    #: Since apply version 10, `RetireReplica` does that.
+    #: Only old logs have any: `RetireReplica` does that.
     unused: tuple[tuple[str, int], ...] = ()
 
 
@@ -124,7 +123,7 @@ class RollBackService(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="roll-back-service"
 ):
     """Applies the content of an earlier version. During an unfinished update this is the live
-    version, otherwise the version before the newest;, see `rollback.py`.
+    version, otherwise the version before the newest. See `rollback.py`.
     Answers like ApplyService."""
 
     at: int
@@ -178,7 +177,7 @@ class ControlUpdate(
     step: int
     since: int
     #: `continue` with the next step, `pause`, `resume`, `finish` with the last step, or `reject`.
-    #: Also `retry`, for what was rejected or rolled back, and since 11
+    #: Also `retry`, for what was rejected or rolled back, and
     #: `admit`, with which the leader ends a preflight.
     action: str
     #: The reason, such as the outcomes of the requests in this step. For `reject`, users read it.
@@ -258,9 +257,3 @@ ServiceCommand = (
     | RepeatSteps
     | ReportHealth
 )
-
-_ENCODER = msgspec.msgpack.Encoder()
-
-
-def encode_command(command: ServiceCommand) -> bytes:
-    return _ENCODER.encode(command)

@@ -133,7 +133,7 @@ SERVICES = Subject(
     },
     wraps=[after(reconcile_changed, *_RECONCILED)],
 )
-MODELS = Subject(
+UPDATES = Subject(
     commands={
         ControlUpdate: control_update,
         SpreadReplicas: spread.spread_replicas,
@@ -142,36 +142,31 @@ MODELS = Subject(
         DeleteModelAlias: model_handlers.delete_alias,
         DeleteModelVersion: model_handlers.delete_version,
         DeleteModel: model_handlers.delete_model,
-    },
-    wraps=[
-        after(reconcile_changed, ControlUpdate, SpreadReplicas, AddModelVersion, SetModelAlias),
-        after_deletion(forget_version),
-    ],
-)
-ROLLBACKS = Subject(
-    commands={RollBackModelAlias: rollback.roll_back_alias},
-    wraps=[after(reconcile_changed, RollBackModelAlias)],
-)
-SCALING = Subject(
-    commands={FollowLoad: apply.follow_load},
-    wraps=[after(reconcile_changed, FollowLoad)],
-)
-REQUESTS = Subject(
-    commands={
+        RollBackModelAlias: rollback.roll_back_alias,
+        FollowLoad: apply.follow_load,
         RetireReplica: apply.retire_replica,
         ReportErrors: errors.report_errors,
         EndProbation: rollback.judge_probation,
+        MarkEmbeddings: preflight.mark_embeddings,
+        RecordFindings: findings.record_findings,
+        RepeatSteps: repeat_steps,
     },
-    wraps=[after(reconcile_changed, RetireReplica, EndProbation)],
-)
-PREFLIGHTS = Subject(
-    commands={MarkEmbeddings: preflight.mark_embeddings},
-    wraps=[after(reconcile_changed, MarkEmbeddings)],
-)
-FINDINGS = Subject(commands={RecordFindings: findings.record_findings})
-REPEATED_STEPS = Subject(
-    commands={RepeatSteps: repeat_steps},
-    wraps=[after(reconcile_changed, RepeatSteps)],
+    wraps=[
+        after(
+            reconcile_changed,
+            ControlUpdate,
+            SpreadReplicas,
+            AddModelVersion,
+            SetModelAlias,
+            RollBackModelAlias,
+            FollowLoad,
+            RetireReplica,
+            EndProbation,
+            MarkEmbeddings,
+            RepeatSteps,
+        ),
+        after_deletion(forget_version),
+    ],
 )
 EXPOSURE = Subject(since=EXPOSURE_VERSION, wraps=[around(exposure.judge_exposure, ReportHealth)])
 SCOPES = Subject(

@@ -18,7 +18,7 @@ from grampus.ledger.models.commands import (
     SetModelAlias,
 )
 from grampus.ledger.models.followed import (
-    find_unfollowed,
+    explain_unfollowed,
 )
 from grampus.ledger.models.rejections import Definitions, find_rejection
 from grampus.ledger.models.run_models import find_version
@@ -92,7 +92,7 @@ def _update_followers(
         alias_past.remember(tx.db, alias.model, alias.alias, before)
     why = f"{by} ({alias} is version {version} now)"
     for service, workflow, action in find_users(tx, alias.model, newest=True):
-        if action.alias != alias.alias or find_unfollowed(tx, alias, service):
+        if action.alias != alias.alias or explain_unfollowed(tx.db, alias, service):
             continue
         if _is_in_steps(tx, service, version):
             tx.db.execute("UPDATE service SET follows = 1 WHERE name = ?", (service,))
@@ -128,7 +128,7 @@ def follow_alias(tx: RunTransaction, at: int, service: str) -> None:
     if action is not None and action.alias:
         alias = ModelReference(action.model, action.alias)
         version = find_version(tx, alias)
-        if version not in (None, action.version) and not find_unfollowed(tx, alias, service):
+        if version not in (None, action.version) and not explain_unfollowed(tx.db, alias, service):
             _update(tx, at, service, workflow, version, f"{alias}, which is version {version} now")
 
 

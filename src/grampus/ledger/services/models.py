@@ -14,7 +14,7 @@ from grampus.domain.model import ModelReference
 from grampus.domain.service import needs_holdout_run
 from grampus.domain.workflow import CONTENT_LIMIT, Serve, Workflow
 from grampus.ledger.models.followed import (
-    find_unfollowed,
+    explain_unfollowed,
 )
 from grampus.ledger.models.run_models import find_version
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -82,7 +82,7 @@ def fill_in_version(tx: RunTransaction, workflow: Workflow) -> Workflow | Refusa
     if version is None:
         text = f"there is no model {reference}: grampus model list shows all, model add adds one"
         return Refusal("conflict", text)
-    if why := find_unfollowed(tx, reference, workflow.name):
+    if why := explain_unfollowed(tx.db, reference, workflow.name):
         return Refusal("conflict", why)
     complete = with_version(workflow, version)
     if len(complete.content()) > CONTENT_LIMIT - MAX_NUMBER_BYTES:

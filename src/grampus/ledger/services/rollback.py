@@ -10,7 +10,7 @@ from grampus.ledger.models import alias_past
 from grampus.ledger.models import apply as models
 from grampus.ledger.models.commands import RollBackModelAlias, SetModelAlias
 from grampus.ledger.models.followed import (
-    find_unfollowed,
+    explain_unfollowed,
     read_counts_for,
     restore_counts_for,
 )
@@ -146,7 +146,7 @@ def roll_back_alias(tx: RunTransaction, command: RollBackModelAlias) -> tuple[in
     if isinstance(before, Refusal):
         return before
     for follower in followers:
-        if not find_unfollowed(tx, reference, follower.service):
+        if not explain_unfollowed(tx.db, reference, follower.service):
             _return_follower(tx, command, follower, version)
     return before, version
 

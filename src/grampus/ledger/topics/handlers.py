@@ -51,14 +51,14 @@ TOPICS = Subject(
     wraps=[
         after(update_followed, ApplyWorkflow, ApplyWorkflow2, DeleteWorkflow),
         after(forget_outcomes, Retain),
+        after(log.keep_event, PublishEvent),
     ],
 )
-LOG = Subject(wraps=[after(log.keep_event, PublishEvent)])
 DELIVERIES = Subject(
-    commands={PutHook2: hooks.put_hook, RecordRefusals: deliveries.record_refusals},
-    contains={DeliverEvent: deliveries.deliver},
-)
-KEPT_EVENTS = Subject(
-    commands={SettleEvents: kept_events.settle_events},
-    contains={FireInGroup: firing.fire_in_group},
+    commands={
+        PutHook2: hooks.put_hook,
+        RecordRefusals: deliveries.record_refusals,
+        SettleEvents: kept_events.settle_events,
+    },
+    contains={DeliverEvent: deliveries.deliver, FireInGroup: firing.fire_in_group},
 )

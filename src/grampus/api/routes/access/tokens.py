@@ -48,7 +48,7 @@ router = new_router("/api/v1", wait_until_current, tags=["users"])
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
 _PEOPLE = (CallerKind.NODE, CallerKind.BROWSER, CallerKind.CLI)
-_CHANGES = responses(*WRITES, "forbidden", "not-found", "conflict", "version-mismatch")
+_CHANGES = responses(*WRITES, "forbidden", "not-found", "conflict")
 User = Annotated[
     str | None, Query(max_length=200, description="Only those of this user. For admins.")
 ]

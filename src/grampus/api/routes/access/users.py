@@ -40,7 +40,7 @@ from grampus.system.allowance import ITEM, spend
 router = new_router("/api/v1", wait_until_current, tags=["users"])
 
 Name = Annotated[str, Path(max_length=200, description="Name of the user.", examples=["anna"])]
-_CHANGES = responses(*WRITES, "not-found", "conflict", "version-mismatch")
+_CHANGES = responses(*WRITES, "not-found", "conflict")
 
 
 def _invited(state: AppState, table: AccessTable) -> set[str]:

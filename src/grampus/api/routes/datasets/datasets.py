@@ -111,7 +111,7 @@ Selector = Annotated[
 #: A partitioned version has no root. This one has format 3, so earlier clients ask for an upgrade.
 _PARTITIONED_ROOT = b"\x91\x03"
 BYTES = {RAW: {"schema": {"type": "string", "format": "binary"}}}
-CHANGES = responses(*WRITES, "not-found", "conflict", "version-mismatch")
+CHANGES = responses(*WRITES, "not-found", "conflict")
 
 
 def read_selector(text: str | None) -> tuple[str, ...]:

@@ -30,7 +30,7 @@ router = new_router("/api/v1/runs", wait_until_current, tags=["datasets"])
     summary="Restore every dataset that a run wrote to its version before that run",
     description="This also undoes later writes to them. Either all of them go back, or none. You"
     " need the role author on each of them too.",
-    responses=responses(*WRITES, "not-found", "ambiguous-id", "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "not-found", "ambiguous-id", "conflict"),
 )
 @may_be_heavy
 async def undo_writes(

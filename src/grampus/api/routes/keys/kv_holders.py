@@ -129,7 +129,7 @@ async def get_lock(backend: TheBackend, rights: TheRights, name: LockName) -> Li
     description="From now on, the holder's keep-alives are answered with `session-unknown`. The"
     " next in line gets the lock when that session is closed, or its time to live has run out. The"
     " response doesn't wait for that.",
-    responses=responses(*KEY_WRITES, "not-found", "version-mismatch"),
+    responses=responses(*KEY_WRITES, "not-found"),
 )
 async def break_lock(
     backend: TheBackend, rights: TheRights, asked: Annotated[BreakLockRequest, json_body()]

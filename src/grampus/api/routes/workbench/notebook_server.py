@@ -13,11 +13,10 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.notes.kernels import list_kernels
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import author_name
-from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond
 from grampus.api.schemas.workflows.workflows import WorkflowApplied
 from grampus.domain.access.reservations import WORKBENCH_GROUP
-from grampus.domain.required_version import describe_new_features, required_apply_version
+from grampus.domain.required_version import required_apply_version
 from grampus.domain.service import WORKBENCH
 from grampus.domain.workbench import definitions_number, notebook_server
 from grampus.domain.workflow import DEFAULT_GROUP, Workflow
@@ -112,8 +111,6 @@ async def _apply(backend: Backend, workflow: Workflow) -> tuple[int, bool]:
         backend.clock.now(), workflow.name, required_apply_version(workflow),
         pack_definition(workflow.content()), None, author_name(),
     )  # fmt: skip
-    answer = await propose_newer(
-        backend, command, lambda known: describe_new_features(workflow, known)
-    )
+    answer = unwrap_answer(await backend.propose(command))
     version, created = msgspec.convert(answer, tuple[int, bool])
     return version, created

@@ -245,7 +245,6 @@ async def _content(
             "too-large",
             "precondition-failed",
             "precondition-required",
-            "version-mismatch",
         ),
     },
     openapi_extra={"requestBody": {"required": True, "content": {RAW: _BODY}}},
@@ -310,9 +309,7 @@ async def put_note(
     dependencies=[TakesAuthor],
     summary="Delete a note or a folder",
     description="A deleted note can be restored for 30 days.",
-    responses=responses(
-        *WRITES, "not-found", "conflict", "precondition-failed", "version-mismatch"
-    ),
+    responses=responses(*WRITES, "not-found", "conflict", "precondition-failed"),
 )
 async def delete_note(
     backend: TheBackend,
@@ -332,7 +329,7 @@ async def delete_note(
     dependencies=[TakesAuthor],
     summary="Rename a note or a folder",
     description="Its versions and tags stay valid.",
-    responses=responses(*WRITES, "not-found", "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "not-found", "conflict"),
 )
 async def move_note(
     backend: TheBackend,
@@ -355,9 +352,7 @@ async def move_note(
     summary="Restore a version of a note",
     description="Makes an earlier version the newest one, also if the note is deleted. No version"
     " is lost.",
-    responses=responses(
-        *WRITES, "not-found", "conflict", "precondition-failed", "version-mismatch"
-    ),
+    responses=responses(*WRITES, "not-found", "conflict", "precondition-failed"),
 )
 async def restore_note(
     backend: TheBackend,
@@ -378,7 +373,7 @@ async def restore_note(
     dependencies=[TakesAuthor],
     summary="Create a folder for notes",
     description="Creates missing folders above it, too.",
-    responses=responses(*WRITES, "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "conflict"),
 )
 async def create_folder(backend: TheBackend, path: ThePath, notes: TheNotes) -> FolderMade:
     notes.require_write(path, is_folder=True)

@@ -47,7 +47,7 @@ _FROM_GIT = "revert the commit in git, and deploy that"
     summary="Undo the latest deployment of a project: all of it, or nothing",
     description="Publishes the versions that it has replaced or pruned again, and prunes what it"
     " has added. Pools and alert rules stay as they are.",
-    responses=responses(*WRITES, "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "conflict"),
 )
 @may_be_heavy
 async def roll_back_deployment(

@@ -21,7 +21,7 @@ router = new_router("/api/v1", wait_until_current, tags=["schedules"])
 OneEvent = Annotated[
     int | None, Query(ge=1, le=2**62, description="The number of one event. Default: all.")
 ]
-_RESPONSES = responses(*WRITES, "not-found", "conflict", "version-mismatch")
+_RESPONSES = responses(*WRITES, "not-found", "conflict")
 
 
 @router.post(

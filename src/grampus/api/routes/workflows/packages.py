@@ -58,7 +58,7 @@ async def get_run_packages(backend: TheBackend, run: TheRun) -> PackagesAnswer:
     operation_id="refreshPackages",
     summary="Resolve the packages of a workflow, service or job again for new runs",
     description="Existing runs keep their versions. A running service replaces its replicas.",
-    responses=responses(*WRITES, "not-found", "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "not-found", "conflict"),
 )
 async def refresh_packages(
     backend: TheBackend, name: Name, author: TheAuthor

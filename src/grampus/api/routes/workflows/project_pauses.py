@@ -28,7 +28,7 @@ Name = Annotated[str, Path(description="Name of the project.", max_length=64)]
     operation_id="pauseProject",
     summary="Pause the schedules of a project: all of them, or none",
     description="A schedule that has a pause of its own keeps it, at least until this one ends.",
-    responses=responses(*WRITES, "not-found", "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "not-found", "conflict"),
 )
 async def pause_project(
     backend: TheBackend, rights: TheRights, name: Name, until: Until = None
@@ -42,7 +42,7 @@ async def pause_project(
     operation_id="resumeProject",
     summary="Resume the schedules that were paused with their project",
     description="A schedule that has a pause of its own stays paused.",
-    responses=responses(*WRITES, "not-found", "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "not-found", "conflict"),
 )
 async def resume_project(backend: TheBackend, rights: TheRights, name: Name) -> ProjectPaused:
     return await _set_paused(backend, rights, name, None, paused=False)

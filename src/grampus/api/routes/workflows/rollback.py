@@ -33,7 +33,7 @@ from grampus.ledger.runs.commands import ApplyWorkflow2
 
 router = new_router("/api/v1", wait_until_current, tags=["workflows"])
 
-_CHANGES = responses(*WRITES, "not-found", "conflict", "version-mismatch")
+_CHANGES = responses(*WRITES, "not-found", "conflict")
 
 
 @router.post(

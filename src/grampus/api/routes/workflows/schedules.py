@@ -346,7 +346,7 @@ async def get_schedule(backend: TheBackend, name: Name) -> ScheduleAnswer:
     summary="Pause a schedule",
     description="Its ticks start no runs and are recorded as paused. An Airflow DAG catches up"
     " when you resume it. You can still start runs yourself.",
-    responses=responses(*WRITES, "not-found", "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "not-found", "conflict"),
 )
 async def pause_schedule(
     backend: TheBackend, name: Name, until: Until = None, force: Force = False

@@ -163,7 +163,7 @@ async def get_workflow(
     operation_id="pauseWorkflow",
     summary="Pause a workflow",
     description="New runs wait as QUEUED until the workflow is resumed.",
-    responses=responses(*WRITES, "not-found", "conflict", "version-mismatch"),
+    responses=responses(*WRITES, "not-found", "conflict"),
 )
 async def pause_workflow(
     backend: TheBackend, name: Name, until: Until = None, force: Force = False

@@ -16,7 +16,6 @@ from typing import Any
 from grampus.domain.templates.moment import Moment
 from grampus.domain.templates.references import TemplateError
 
-#: Filters that templates can use.
 DATE_FILTERS = ("shift", "floor", "strftime")
 #: Newer filters, which return a list, and how long that can be.
 LIST_FILTERS = ("trailing", "through")

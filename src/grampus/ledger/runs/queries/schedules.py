@@ -22,7 +22,7 @@ FROM schedule s JOIN workflow w ON w.name = substr(s.workflow, 1, instr(s.workfl
 """
 _TICK = "SELECT tick, last, count, outcome, run, reason, at FROM tick WHERE workflow = ?"
 _EVENT = """
-SELECT received, received, count, outcome, run, reason, at, event, topic{stage} FROM event_start
+SELECT received, received, count, outcome, run, reason, at, event, topic, stage, grp FROM event_start
 WHERE schedule = ?
 """
 
@@ -69,7 +69,7 @@ def read_event_starts(
     """Returns the outcomes of events for a schedule, beginning before the revision `before`, the
     newest first."""
     rows = db.query(
-        _EVENT.format(stage=", stage, grp") + " AND event < ? ORDER BY event DESC LIMIT ?",
+        _EVENT + " AND event < ? ORDER BY event DESC LIMIT ?",
         (workflow, 2**62 if before is None else before, limit),
     )
     return [replace(_tick(row), kept=row[-2] == "kept", group=row[-1]) for row in rows]

@@ -295,7 +295,7 @@ class OpenMaps:
         return self._row
 
     def _last_end(self, task: int) -> int | None:
-        """Returns when the last call of a task has ended. Earlier versions record the run's end."""
+        """Returns when the last call of a task has ended."""
         ended: int | None = self._db.value(
             "SELECT max(ended) FROM element WHERE run = ? AND idx >= ? AND idx < ?",
             (self._run, element_index(task, 0), element_index(task + 1, 0)),

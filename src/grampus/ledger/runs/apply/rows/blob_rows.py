@@ -16,11 +16,6 @@ def add_blob_refs(tx: RunTransaction, run: str, name: str, hashes: Iterable[str]
     tx.db.executemany("INSERT OR IGNORE INTO blob_ref (hash, owner) VALUES (?, ?)", rows)
 
 
-def drop_blob_refs(tx: RunTransaction, run: str, name: str) -> None:
-    """Releases the blobs that were added under this name."""
-    tx.db.execute("DELETE FROM blob_ref WHERE owner = ?", (f"{run}/{name}",))
-
-
 def drop_blob_refs_of_run(tx: RunTransaction, run: str) -> None:
     # "0" is the character after the slash.
     tx.db.execute("DELETE FROM blob_ref WHERE owner >= ? AND owner < ?", (f"{run}/", f"{run}0"))

@@ -31,7 +31,7 @@ class Pause(NamedTuple):
 
 
 def read_pause(tx: RunTransaction, kind: Kind, name: str) -> Pause | None:
-    """Returns None unless it is paused, and before the apply version in which pauses can end."""
+    """Returns None unless it is paused."""
     row = tx.db.one(f"SELECT {_READ[kind]} AND paused", (name,))
     return None if row is None else Pause(row[0], bool(row[1]), row[2])
 
