@@ -11,11 +11,11 @@ from grampus.protocol import Invocation, Reports
 from grampus.worker.core import inputs as e
 from grampus.worker.core import instructions as i
 from grampus.worker.core.interval_set import IntervalSet
-from grampus.worker.core.invariants import StepChecker, check_seen
 from grampus.worker.core.journal_state import EndpointRecord
 from grampus.worker.core.worker import WorkerCore
 from grampus.worker.process.warden_messages import Ended, KnownAttempt
 from tests.support.examples import examples
+from tests.support.simulators.node.invariants.worker_core import StepChecker, check_seen
 
 NUMBERS = st.integers(1, 8)
 SESSIONS = st.sampled_from([1, 1, 1, 1, 2, 3])

@@ -13,11 +13,11 @@ from grampus.domain.run import FINAL_ATTEMPT, AttemptState
 from grampus.protocol import EndpointHealth, Health, Invocation, Reports
 from grampus.worker.core import inputs as e
 from grampus.worker.core import instructions as i
-from grampus.worker.core.invariants import StepChecker, are_equal
 from grampus.worker.core.journal_state import EndpointRecord, JournalState
 from grampus.worker.core.worker import LAUNCH_AHEAD_FACTOR, WorkerCore
 from grampus.worker.process.warden_messages import Ended, KnownAttempt
 from tests.support.examples import examples
+from tests.support.simulators.node.invariants.worker_core import StepChecker, are_equal
 
 WORK = Invocation("r", "w", 1, "a", 1, 1, b"{}", b"{}", 0, "UTC", None, {})
 #: After its end, files have to be masked before the report.

@@ -6,9 +6,9 @@ import pytest
 
 from grampus.domain.resources.needs import SHORT_TIMEOUT_MS, Needs
 from grampus.scheduler.core.booking.booked_walk import BookedWalk
-from grampus.scheduler.core.invariants import check
 from grampus.scheduler.core.placement.bookings import NOTHING, Bookings
 from tests.support.simulators.job_queue import GIB, Job, JobQueue
+from tests.support.simulators.node.invariants.scheduler_core import check
 
 MINUTE = 60_000
 #: Members, and thousandths of GPUs for each.

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import msgspec
 from msgspec import Struct
-from msgspec.structs import replace
 
 from grampus.domain.cluster.member import Member
 from grampus.domain.health.files import TO_JOIN_AGAIN
@@ -123,11 +122,6 @@ class Members(Struct, frozen=True, array_like=True):
             removed=(*self.removed, *gone)[-MAX_REMOVED:],
             removed_keys=(*self.removed_keys, *keys)[-MAX_REMOVED:],
         )
-
-    def with_server(self, member: Member) -> Members:
-        """Returns the members with a new address for one of them."""
-        servers = tuple(member if old.id == member.id else old for old in self.servers)
-        return replace(self, servers=servers)
 
     def encode(self) -> bytes:
         return _ENCODER.encode(self)

@@ -113,7 +113,3 @@ class Reply(Struct):
 def writer_role(caller: Caller) -> Role:
     """Returns the role that the caller needs to change an experiment."""
     return Role.OPERATOR if caller.kind is CallerKind.TASK else Role.AUTHOR
-
-
-#: A file in the process's folder. It says that no earlier release will write to the copy.
-CHECKSUMS_FILE = "checksums"

@@ -12,7 +12,7 @@ from mlflow.store.tracking.sqlalchemy_store import SqlAlchemyStore
 
 from grampus.experiments.checksums import connect, create_empty, has_checksums, load_extension
 from grampus.experiments.database import Database
-from grampus.experiments.messages import ARTIFACTS, CHECKSUMS_FILE
+from grampus.experiments.messages import ARTIFACTS
 from grampus.storage.sqlite.checked_reads import mark_zeros
 
 
@@ -21,7 +21,7 @@ def open_database(folder: Path) -> Database:
     scripts = ScriptDirectory.from_config(_get_alembic_config("sqlite://"))
     known = frozenset(script.revision for script in scripts.walk_revisions())
     revision = str(scripts.get_current_head())
-    checksums = (folder / CHECKSUMS_FILE).exists() and load_extension()
+    checksums = load_extension()
     for path in folder.glob("*.db"):
         if has_checksums(path) != checksums:
             continue

@@ -93,7 +93,7 @@ class GetBlob(Struct, frozen=True, array_like=True, tag="get-blob"):
     offset: int
     #: Set by a worker that would read the blob from the bucket itself.
     direct: Direct | None = None
-    #: True if the sender would fetch a large blob as a stream. None from earlier releases.
+    #: True if the sender would fetch a large blob as a stream.
     streams: bool | None = None
     #: True if the bytes that the sender got had another hash. The server checks its copy again.
     was_wrong: bool = False

@@ -46,7 +46,7 @@ class Vitals(Struct, frozen=True, array_like=True, tag="vitals"):
     #: True if it has checked `now` against an earlier trusted time, and has no doubt about it.
     vouches: bool = False
     upkeep: UpkeepReport | None = None
-    #: The state of its ledger; "" from earlier releases.
+    #: The state of its ledger.
     ledger: str = ""
     #: The first of its health conditions, while another server lags and so can't read them.
     conditions: tuple[Condition, ...] | None = None

@@ -19,7 +19,6 @@ from grampus.domain.run import AttemptState, Value
 from grampus.protocol import EndpointHealth, Health, Invocation, Report, Reports, Synced
 from grampus.worker.core import inputs as e
 from grampus.worker.core import instructions as i
-from grampus.worker.core.invariants import StepChecker
 from grampus.worker.core.journal_state import (
     BookedRecord,
     EndpointRecord,
@@ -34,6 +33,7 @@ from grampus.worker.core.journal_state import (
 )
 from grampus.worker.core.worker import WorkerCore
 from grampus.worker.process.warden_messages import Ended, KnownAttempt
+from tests.support.simulators.node.invariants.worker_core import StepChecker
 
 START = 1_000_000
 FILES = sorted(Path(__file__).parent.glob("*.txt"))

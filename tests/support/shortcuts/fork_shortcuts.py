@@ -49,7 +49,6 @@ def serve_mlflow(listener):
     gc.disable()
     from grampus.experiments.main import main, open_database
 
-    Path("checksums").touch()
     open_database(Path()).sql.close()
     (empty,) = Path.cwd().glob("*.db")
     while True:

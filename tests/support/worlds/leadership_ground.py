@@ -28,7 +28,6 @@ from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.protocol import Assign, Message, Sync
 from grampus.scheduler.core.inputs import SchedulerInput, WorkerConnected, WorkerSynced
-from grampus.scheduler.core.invariants import check
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.stall_detector import StallDetector
 from grampus.scheduler.driver import SchedulerDriver
@@ -38,6 +37,7 @@ from grampus.scheduler.trusted_clock import TrustedClock
 from grampus.scheduler.workers.assignments import AssignmentBuilder
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
 from grampus.storage.sqlite import Database
+from tests.support.simulators.node.invariants.scheduler_core import check
 
 RUN = "aaaaaaaaaaaa"
 

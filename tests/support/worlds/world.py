@@ -26,10 +26,10 @@ from grampus.scheduler.core.inputs import (
     WorkerConnected,
     WorkerGone,
 )
-from grampus.scheduler.core.invariants import check
 from grampus.scheduler.core.leases import UNREACHABLE_AFTER_MS
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.state_loader import StateLoader
+from tests.support.simulators.node.invariants.scheduler_core import check
 
 
 class World:

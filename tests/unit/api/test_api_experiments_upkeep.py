@@ -96,7 +96,7 @@ class Process:
     def __init__(self):
         self.is_running, self.story = False, []
 
-    async def start(self, checksums):
+    async def start(self):
         self.is_running = True
         self.story.append("start")
 

@@ -69,8 +69,7 @@ def test_removed_ids_are_remembered_the_newest_longest() -> None:
 
 def test_an_address_is_written_as_users_write_it() -> None:
     assert A.address == "[::1]:8001"
-    moved = FOUNDED.with_server(Member(1, "a", "127.0.0.1", 1, 2))
-    assert [m.address for m in moved.servers] == ["127.0.0.1:1"]
+    assert Member(1, "a", "127.0.0.1", 1, 2).address == "127.0.0.1:1"
 
 
 def test_the_change_that_leaves_a_joint_configuration_has_no_context() -> None:

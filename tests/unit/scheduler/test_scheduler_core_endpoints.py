@@ -30,9 +30,9 @@ from grampus.scheduler.core.inputs import (
     WorkerSession,
     WorkerTroubled,
 )
-from grampus.scheduler.core.invariants import check
 from grampus.scheduler.core.placement.placement import MAX_SHORT_AGE_MS
 from grampus.scheduler.core.scheduler import Scheduler
+from tests.support.simulators.node.invariants.scheduler_core import check
 
 GIB = 1 << 30
 

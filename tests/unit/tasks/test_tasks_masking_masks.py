@@ -361,19 +361,6 @@ def test_the_output_of_the_next_attempt_in_the_slot_is_not_read(
     assert logs.read(ReadLog(1, 1, RUN, "t", 1, "stdout", 0, 100), 0) == LogChunk(0, b"", False)
 
 
-def test_the_live_files_of_an_earlier_warden_are_read_and_removed(tmp_path: Path) -> None:
-    (tmp_path / "raw").mkdir()
-    for end in ("out", "err", "output", "spec"):
-        (tmp_path / f"{raw_stem(STEM)}.live.{end}").write_text(f"{TOKEN}\n")
-    logs = AttemptLogs(tmp_path)
-    logs.add_masks(STEM, Masks({"secrets.s": TOKEN}))
-    chunk = logs.read(ReadLog(1, 1, RUN, "t", 1, "stdout", 0, 100), 0)
-    assert chunk.data == b"*" * len(TOKEN.encode()) + b"\n"
-    assert masked_files.has_raw(str(tmp_path), STEM)
-    masked_files.remove_raw(str(tmp_path), STEM)
-    assert not list((tmp_path / "raw").iterdir())
-
-
 def test_files_are_hidden_until_they_are_masked(tmp_path: Path) -> None:
     raw = tmp_path / f"{raw_stem(STEM)}.err"
     raw.parent.mkdir()

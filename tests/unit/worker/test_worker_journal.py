@@ -11,7 +11,6 @@ import pytest
 from grampus.domain.run import AttemptState, Value
 from grampus.protocol import Report
 from grampus.storage.sqlite import StorageFailed
-from grampus.worker.core.invariants import are_equal
 from grampus.worker.core.journal_state import (
     EndpointRecord,
     EndRequested,
@@ -24,6 +23,7 @@ from grampus.worker.core.journal_state import (
     SessionEntry,
 )
 from grampus.worker.journal import MAX_GROWTH_BYTES, Journal
+from tests.support.simulators.node.invariants.worker_core import are_equal
 
 STORY: list[Entry] = [
     SessionEntry(7, "w", "n1", "default"),

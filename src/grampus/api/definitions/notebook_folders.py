@@ -22,5 +22,5 @@ def _with_folder(task: Task) -> Task:
     if task.reads or task.writes:
         return task  # Its datasets are in the working directory, so the cells start there.
     if action.file is not None and "/" not in posixpath.normpath(action.file):
-        return task  # It starts in its folder anyway, also on workers of earlier releases.
+        return task  # It starts in its folder anyway.
     return replace(task, action=replace(action, folder="read"))

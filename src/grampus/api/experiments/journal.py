@@ -157,7 +157,7 @@ class Journal:
             self._waiting -= 1
         try:
             if not self.process.is_running:
-                await self.process.start(True)
+                await self.process.start()
                 self.file = Path(os.fsdecode((await self.ask(messages.Locate())).body))
             await self.backend.barrier()
             await self._catch_up()

@@ -13,7 +13,7 @@ from pathlib import Path
 from msgspec import msgpack
 
 from grampus.errors import ServerUnreachable
-from grampus.experiments.messages import CHECKSUMS_FILE, LENGTH, Message, Reply
+from grampus.experiments.messages import LENGTH, Message, Reply
 from grampus.storage.damage_notes import record_damage
 from grampus.system.child_environment import child_environment
 from grampus.system.process_log import CHILD_VARIABLES
@@ -74,10 +74,8 @@ class MlflowProcess:
             await asyncio.to_thread(file.unlink, missing_ok=True)
         await asyncio.to_thread(record_damage, self._folder, is_repaired=True)
 
-    async def start(self, checksums: bool = False) -> None:
+    async def start(self) -> None:
         await self.make_scratch()
-        if checksums:
-            (self._folder / CHECKSUMS_FILE).touch()
         self._process = await start_program("main", self._folder)
 
     async def ask(self, message: Message) -> Reply:

@@ -10,7 +10,7 @@ from grampus.protocol.vitals import Stopping
 
 
 class MemberHealth(Struct, frozen=True):
-    """What a member has recently said about itself. An earlier release says nothing."""
+    """What a member has recently said about itself."""
 
     #: As in `Vitals`.
     space: DiskSpace | None = None

@@ -231,7 +231,7 @@ class DagStatus(Struct, frozen=True):
     tasks: tuple[DagTask, ...]
     #: Its schedule: a cron line, or an interval in ms.
     schedule: str | int | None = None
-    #: None if it isn't valid, or if an older server has answered.
+    #: None if it isn't valid.
     timetable: Timetable | None = None
 
 

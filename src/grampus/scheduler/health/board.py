@@ -24,7 +24,7 @@ class HealthBoard:
         self.sources: list[Callable[[], Iterable[Condition | Unknown]]] = [self._judge_clock]
         #: Asked whenever the list is read, for what a leader may be unable to record.
         self.local_sources: list[Callable[[], Iterable[Condition]]] = [self._judge_clock]
-        #: The list while this server leads. The ledger may be too old or too full to take it.
+        #: The list while this server leads. The ledger may be too full to take it.
         self.decided: list[Condition] | None = None
         #: Returns the leader's list while this server's ledger lags behind.
         self.from_leader: Callable[[], Sequence[Condition] | None] = lambda: None

@@ -188,8 +188,6 @@ class _Update:
 
     def _record_first(self, version: ModelVersion, score: Score) -> None:
         """Adding a model runs none of its code, so its first update records its score."""
-        if not hasattr(self._models, "_add_metrics"):
-            return  # A task that runs during an upgrade can have the earlier class.
         is_taken = version.metrics.get(score.metric, score.value) != score.value
         name = f"holdout_{score.metric}" if is_taken else score.metric
         if name not in version.metrics and math.isfinite(score.value):

@@ -8,7 +8,7 @@ means. The other parts of the core have their own rules:
 - `reconcile`: the ledger takes precedence; an attempt that is not live there is ended here.
 - `instructions.StepOutput`: what must survive this process is written to the journal before any
   other instruction of the step is executed.
-`invariants` checks all of these rules after every step of a test.
+Tests check all of these rules after every step.
 
 Times are wall-clock milliseconds. Files, processes and sockets belong to `worker.driver`.
 """

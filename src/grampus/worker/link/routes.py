@@ -254,7 +254,7 @@ class Routes(Dialer):
             return lane
         now = asyncio.get_running_loop().time()
         if now < self._refused_until.get(entry, 0):
-            raise Refused("it has just refused that, and may run an earlier release")
+            raise Refused("it has just refused that")
         try:
             opened = await self._connect(entry, PASSAGES, self._direct, CONNECT_S)
         except Refused:

@@ -32,7 +32,7 @@ from grampus.tasks.masking.proxy_passwords import proxy_passwords
 from grampus.worker.output.failure_reason import LogEnd
 from grampus.worker.output.log_times import LogTimes
 from grampus.worker.output.metric_files import MetricFiles
-from grampus.worker.output.secret_masking.finished_files import LIVE, has_raw, raw_stem
+from grampus.worker.output.secret_masking.finished_files import has_raw, raw_stem
 from grampus.worker.process.file_tree import remove
 from grampus.worker.process.output.files import DEFAULT_CAP, STEM, head_size, private_base
 from grampus.worker.process.output.interrupted_output import read_stem
@@ -244,8 +244,7 @@ class AttemptLogs:
         the slot belong to this attempt both before and after reading."""
         base, owner = private_base(str(self.slots_of(stem)), slot), raw_stem(stem)
         if read_stem(base + STEM) != owner:
-            path = f"{self._attempts}/{owner}.{LIVE}.{suffix}"  # Of an earlier warden, or none.
-            return self._live_masked(stem, path, offset, limit)
+            return LogChunk(offset, b"", False)
         chunk = self._live_masked(stem, f"{base}.{suffix}", offset, limit)
         return chunk if read_stem(base + STEM) == owner else LogChunk(offset, b"", False)
 

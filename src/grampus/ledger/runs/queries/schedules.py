@@ -22,8 +22,8 @@ FROM schedule s JOIN workflow w ON w.name = substr(s.workflow, 1, instr(s.workfl
 """
 _TICK = "SELECT tick, last, count, outcome, run, reason, at FROM tick WHERE workflow = ?"
 _EVENT = """
-SELECT received, received, count, outcome, run, reason, at, event, topic, stage, grp FROM event_start
-WHERE schedule = ?
+SELECT received, received, count, outcome, run, reason, at, event, topic, stage, grp
+FROM event_start WHERE schedule = ?
 """
 
 

@@ -19,12 +19,8 @@ from grampus.tasks.masking.masks import Masks
 from grampus.worker.process.output.files import head_size, move_file, remove_path
 
 _RAW = "raw"
-#: Wardens of earlier releases let an attempt with secrets write to `<raw stem>.live.out` and so on.
-LIVE = "live"
-#: How the names of files in it end: those of an ended attempt, and of one whose warden has died.
-_ENDINGS = ("out", "err", "output", "metrics", f"{LIVE}.out", f"{LIVE}.err")
-#: Files that are never left without one of the others.
-_OTHER_ENDINGS = (f"{LIVE}.output", f"{LIVE}.spec")
+#: How the names of files in it end.
+_ENDINGS = ("out", "err", "output", "metrics")
 #: Added to the name of a file while a masked copy of it is written.
 _COPY = ".masked"
 #: How much is masked at a time. A search holds the lock of the interpreter, for which the event
@@ -70,7 +66,7 @@ def remove_unknown(attempts: str, known: Collection[str]) -> None:
 def _note_removal(attempts: str, file: os.DirEntry[str]) -> None:
     """Writes to the log of an attempt that its content was not kept, if it had any."""
     stem, _, suffix = file.name.rpartition(".")
-    run, _, rest = stem.removesuffix(f".{LIVE}").partition(".")
+    run, _, rest = stem.partition(".")
     if suffix not in ("out", "err") or not rest or not file.stat(follow_symlinks=False).st_size:
         return
     os.makedirs(f"{attempts}/{run}", 0o700, exist_ok=True)
@@ -90,7 +86,7 @@ def has_raw(attempts: str, stem: str) -> bool:
 
 def remove_raw(attempts: str, stem: str, *endings: str) -> None:
     """Removes the files of an attempt that are not masked: those with these endings, or all."""
-    for end in endings or (*_ENDINGS, *_OTHER_ENDINGS):
+    for end in endings or _ENDINGS:
         remove_path(f"{attempts}/{raw_stem(stem)}.{end}")
         remove_path(f"{attempts}/{raw_stem(stem)}.{end}{_COPY}")
 

@@ -7,16 +7,16 @@ from collections.abc import Callable, Iterator
 from typing import Any, ClassVar
 
 from grampus.protocol import Message
-from grampus.scheduler.core.invariants import check
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.workers.connections import WorkerConnections
 from grampus.worker.core.inputs import AckReceived, KillReceived, SyncReceived, WorkerInput
 from grampus.worker.core.instructions import Instruction, LaunchAttempt
-from grampus.worker.core.invariants import StepChecker
 from grampus.worker.core.journal_state import JournalState
 from grampus.worker.core.worker import WorkerCore
 from grampus.worker.server_link import ServerLink
 from tests.support.simulators.node.invariants.node import NodeInvariants
+from tests.support.simulators.node.invariants.scheduler_core import check
+from tests.support.simulators.node.invariants.worker_core import StepChecker
 from tests.support.simulators.world.world import World, current
 
 
