@@ -11,8 +11,6 @@ from typing import NewType
 
 #: 12 random base32 characters in lower case. The client that submits the run creates it.
 RunId = NewType("RunId", str)
-#: Number that the ledger assigns to a worker session, which belongs to one warden process.
-SessionId = NewType("SessionId", int)
 
 RUN_ID = re.compile(r"[a-z2-7]{12}\Z")
 NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]{0,63}\Z")

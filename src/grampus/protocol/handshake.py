@@ -84,8 +84,7 @@ class Welcome(Struct, frozen=True, array_like=True, tag="welcome"):
     #: server acknowledged to it in this term.
     term: int = 0
     acknowledged: int = 0
-    #: To a server, so that it has compared clocks before it can win a vote. None from earlier
-    #: releases, which don't understand the messages in `vitals`.
+    #: To a server, so that it has compared clocks before it can win a vote.
     vitals: Vitals | None = None
 
 

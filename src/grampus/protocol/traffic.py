@@ -65,8 +65,7 @@ class ServiceLoad(Struct, frozen=True, array_like=True):
     service: str
     #: Mean number of open and waiting requests. It is 0 only if there was no request at all.
     concurrent: float
-    #: Replicas that have open requests from this gateway, or may get new ones. Only leaders of
-    #: earlier releases read it.
+    #: Replicas that have open requests from this gateway, or may get new ones.
     runs: tuple[str, ...] = ()
 
 

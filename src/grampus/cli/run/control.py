@@ -224,7 +224,7 @@ def retry(
 def _retry(client: Client, view: Run, task: str | None, dependents: bool) -> Retried:
     plan = None
     if task or view.datasets or view.has_drafts:  # Otherwise the plan has nothing to add.
-        with suppress(GrampusError):  # During an upgrade, a cluster can retry but not plan.
+        with suppress(GrampusError):  # The retry itself says what is wrong.
             plan = client.plan_rerun(view, task or (), in_place=True)
     retried = client.retry(view.id, task, dependents=dependents)
     named = ", ".join(retried.tasks[:MAX_TASKS_NAMED])

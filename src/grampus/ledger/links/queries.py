@@ -105,15 +105,11 @@ def count_outdated(queries: RunQueries) -> Counter[str]:
     return Counter(dict(db.query(_COUNT.format(links=_links(db)), (longest or 0,))))
 
 
-def read_causes(
-    queries: RunQueries, workflow: str, visible: Visible, first: int = 0, last: int = 2**62
-) -> dict[Date, Cause]:
-    """Returns the outdated ticks of a workflow from `first` to `last`, each with one cause."""
+def read_causes(queries: RunQueries, workflow: str, visible: Visible) -> dict[Date, Cause]:
+    """Returns the outdated ticks of a workflow, each with one cause."""
     outdated = read_outdated(queries)
     dates = {
-        (schedule, tick)
-        for schedule, tick in outdated.dates()
-        if first <= tick <= last and workflow_of(schedule) == workflow
+        (schedule, tick) for schedule, tick in outdated.dates() if workflow_of(schedule) == workflow
     }
     return find_causes(queries.database, outdated, dates, visible)
 

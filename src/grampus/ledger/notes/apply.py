@@ -70,7 +70,7 @@ def move_note(tx: RunTransaction, command: MoveNote) -> int | Refusal:
         return refusal
     inside = rows.inside(tx, old)
     if len(inside) >= rows.MAX_NOTES_IN_FOLDER:
-        return _too_many(tx, old, "move")
+        return _too_many(old, "move")
     rows.make_folders(tx, command.at, folder_of(new), command.by)
     for id, path in [(note.id, old), *inside]:
         moved = new + path[len(old) :]
@@ -97,7 +97,7 @@ def delete_note(tx: RunTransaction, command: DeleteNote) -> int | Refusal:
     if inside and not command.all:
         return Refusal("conflict", f"the folder {command.path} is not empty")
     if len(inside) >= rows.MAX_NOTES_IN_FOLDER:
-        return _too_many(tx, command.path, "delete")
+        return _too_many(command.path, "delete")
     ids = [note.id, *(id for id, _ in inside)]
     tx.db.executemany("UPDATE note SET deleted = ? WHERE id = ?", [(command.at, id) for id in ids])
     history.limit_deleted(tx, command.at)
@@ -171,7 +171,7 @@ def _not_found(path: str) -> Refusal:
     return Refusal("not-found", f"there is no note {path}")
 
 
-def _too_many(tx: RunTransaction, path: str, verb: str) -> Refusal:
+def _too_many(path: str, verb: str) -> Refusal:
     text = (
         f"{path} contains {rows.MAX_NOTES_IN_FOLDER} notes or more: {verb} its folders one by one"
     )

@@ -58,9 +58,8 @@ class ListView(Struct, frozen=True):
     resolutions: list[ResolutionView]
 
 
-def _of_list(key: ListKey) -> str:
-    """Returns the condition for a list's rows. Its parameters are the fields of the key."""
-    return "workflow = ? AND generation = ? AND list = ? AND grp IN ('', ?)"
+#: The condition for a list's rows. Its parameters are the fields of a `ListKey`.
+_OF_LIST = "workflow = ? AND generation = ? AND list = ? AND grp IN ('', ?)"
 
 
 def read_generation(db: Database, workflow: str, run: str | None = None) -> int:
@@ -76,13 +75,13 @@ def read_generation(db: Database, workflow: str, run: str | None = None) -> int:
 def read_digests(db: Database, key: ListKey) -> dict[str, str]:
     """Returns `PinScope.digests`."""
     sql = "SELECT requirements || '/' || platform, digest FROM package_resolution"
-    return dict(db.query(f"{sql} WHERE {_of_list(key)} {_NEWEST}", key))
+    return dict(db.query(f"{sql} WHERE {_OF_LIST} {_NEWEST}", key))
 
 
 def read_pins(db: Database, key: ListKey, requirements: str, platform: str) -> Pins | None:
     data = db.value(
         "SELECT pins FROM package_resolution JOIN package_set USING (digest)"
-        f" WHERE {_of_list(key)} AND requirements = ? AND platform = ?",
+        f" WHERE {_OF_LIST} AND requirements = ? AND platform = ?",
         (*key, requirements, platform),
     )
     return None if data is None else decode_pins(data)
@@ -162,7 +161,7 @@ def list_resolutions(
 def _read_resolutions(db: Database, key: ListKey) -> list[ResolutionView]:
     rows = db.query(
         "SELECT platform, model, worker, at, pins FROM package_resolution"
-        f" JOIN package_set USING (digest) WHERE {_of_list(key)} {_NEWEST}",
+        f" JOIN package_set USING (digest) WHERE {_OF_LIST} {_NEWEST}",
         key,
     )
     return [

@@ -94,14 +94,3 @@ def with_version(workflow: Workflow, version: int) -> Workflow:
     """Returns the definition of a service with the version number of its model replaced."""
     (task,) = workflow.tasks
     return replace(workflow, tasks=(task.with_model_version(version),))
-
-
-def check_version(tx: RunTransaction, workflow: Workflow) -> Refusal | None:
-    """Returns a Refusal if the version of the model in a definition was deleted."""
-    action = workflow.tasks[0].served
-    if action is None:
-        return None
-    reference = ModelReference(action.model, version=action.version)
-    if find_version(tx, reference) is not None:
-        return None
-    return Refusal("conflict", f"{workflow.name} had {reference} before, which was deleted")

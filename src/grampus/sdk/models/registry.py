@@ -280,9 +280,8 @@ class Models:
         """Returns the version for a batch job. Unlike `show`, it raises Refused for an alias whose
         version a service has rejected or rolled back."""
         found = self.show(model)
-        # A task that runs during an upgrade can have the earlier class, without this field.
-        if why := getattr(found, "rejected", ""):
-            raise Refused(why)
+        if found.rejected:
+            raise Refused(found.rejected)
         return found
 
     def rollback(self, model: str, *, to: int | None = None) -> ModelRollback:

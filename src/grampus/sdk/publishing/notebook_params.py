@@ -21,7 +21,7 @@ from grampus.system.project_root import project_of
 
 def with_written_params(transport: Transport, loaded: Loaded) -> Loaded:
     """Returns the workflow with the texts of its file for the params whose defaults are texts."""
-    if not (written := getattr(loaded, "written", None)):
+    if not (written := loaded.written):
         return loaded
     from grampus.tasks.notebook.param_values import defaults_of
 

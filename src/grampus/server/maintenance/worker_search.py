@@ -92,7 +92,7 @@ class WorkerSearch:
             answer = await self._workers.request_worker(worker, question, ANSWER_TIMEOUT_S)
         except (ServerUnreachable, Overloaded):
             return worker, None
-        except GrampusError:  # Earlier releases refuse the request.
+        except GrampusError:
             return worker, False
         return worker, isinstance(answer, BlobPiece) and answer.size >= 0
 
