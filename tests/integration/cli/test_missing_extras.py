@@ -127,7 +127,7 @@ def test_a_server_says_whether_it_is_meant_to_have_mlflow(
     version, journal_bytes, is_broken, tmp_path, monkeypatch
 ):
     monkeypatch.setattr("grampus.tasks.installer.extras.installed_version", lambda package: version)
-    backend = Mock(reads=Mock(query=AsyncMock(side_effect=[True, (journal_bytes, 0)])))
+    backend = Mock(reads=Mock(query=AsyncMock(return_value=(journal_bytes, 0))))
     with pytest.raises(Refused, match=r"^experiments need") as refused:
         asyncio.run(Journal(backend, tmp_path).require_support())
     assert isinstance(refused.value, BrokenMlflow) == is_broken
