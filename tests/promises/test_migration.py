@@ -5,6 +5,7 @@
 
 import asyncio
 import os
+import resource
 import shutil
 import tarfile
 from contextlib import ExitStack, closing
@@ -27,7 +28,12 @@ from grampus.ledger.migrations import old_files
 from grampus.ledger.runs.commands import CancelRun, ExpireRun, StartAttempts
 from grampus.ledger.versions import OLDEST_APPLIED
 from grampus.server.bootstrap.founding import found_cluster, read_folder_state, recover
-from grampus.server.repair.migration import BEFORE_UPGRADE, migrate_node, migrate_server
+from grampus.server.repair.migration import (
+    BEFORE_UPGRADE,
+    migrate_node,
+    migrate_server,
+    migrate_snapshot,
+)
 from grampus.storage.generation import Generation
 from grampus.storage.sqlite import Database, StorageFailed
 from grampus.storage.wal.disk import Disk
@@ -166,6 +172,32 @@ def test_the_copy_and_what_is_kept_are_durable_before_the_switch(tmp_path):
     kept = folder / BEFORE_UPGRADE
     assert {path for _, path in calls[:switch]} >= {calls[switch][1], kept, *kept.rglob("*")}
     assert calls[switch + 1 :] == [("sync_folder", folder / "ledger")]
+
+
+def test_a_snapshot_stays_whole_if_the_disk_fills_at_the_end(tmp_path):
+    before = content(path := ledger_file(unpack("09e5bd9/node", tmp_path)))
+    old_files.copy_migrated(path, whole := tmp_path / "whole.db")
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (whole.stat().st_size - 1, limits[1]))
+    try:
+        with pytest.raises(StorageFailed):
+            migrate_snapshot(path)
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+    assert content(path) == before
+
+
+def test_a_node_reports_its_migration_at_the_default_log_level(tmp_path, caplog):
+    caplog.set_level("WARNING", "grampus.repair")
+    migrate(folder := unpack(NODE, tmp_path))
+    assert "migrating the ledger" in caplog.text
+    assert str(folder / BEFORE_UPGRADE) in caplog.text
+
+
+@pytest.mark.parametrize("archive", [NODE, SERVER])
+def test_a_migrated_ledger_stays_private(archive, tmp_path):
+    migrate(folder := unpack(archive, tmp_path))
+    assert ledger_file(folder).stat().st_mode & 0o777 == 0o600
 
 
 def test_a_node_waits_for_a_program_that_has_its_ledger_open(tmp_path):

@@ -26,6 +26,7 @@ def copy_migrated(source: Path, copy: Path) -> None:
         # The copy's checksums would hide damage from before it.
         original.check(indexes=True)
         original.copy_to(copy, checksums=True)
+    copy.chmod(0o600)
     with closing(Database.open(copy)) as database:
         if schema_version(database) < OLDEST_APPLIED:
             with database.transaction():
@@ -33,3 +34,5 @@ def copy_migrated(source: Path, copy: Path) -> None:
                 sql = "UPDATE meta SET value = ? WHERE key = 'apply_version'"
                 database.execute(sql, (OLDEST_APPLIED,))
         database.check()
+        # Closing would move the WAL into the file too, but hide a full disk.
+        database.checkpoint()

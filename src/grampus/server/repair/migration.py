@@ -128,7 +128,7 @@ def keep_before_upgrade(generation: Generation, disk: Disk) -> None:
         raise storage_failed("write", kept, error) from error
     disk.sync_folder(kept)
     disk.sync_folder(generation.folder)
-    log.info("the earlier release's ledger and log stay in %s until you delete it", kept)
+    log.warning("the earlier release's ledger and log stay in %s until you delete it", kept)
 
 
 def _has_old_log(generation: Generation) -> bool:
@@ -143,7 +143,7 @@ def _has_old_log(generation: Generation) -> bool:
 @contextmanager
 def _new_copy(generation: Generation) -> Iterator[Path]:
     """Yields a path on the ledger's disk, and deletes the copy after a failure."""
-    log.info("migrating the ledger in %s", generation.folder)
+    log.warning("migrating the ledger in %s", generation.folder)
     folder = generation.folder / "ledger" / "repair"
     shutil.rmtree(folder, ignore_errors=True)
     try:
