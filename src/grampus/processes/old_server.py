@@ -26,6 +26,7 @@ from grampus.server.bootstrap.live_servers import ask_members
 from grampus.server.node_port.voting_port import greet_without_ledger
 from grampus.server.repair.ledger_care import LedgerFacts, ledger_file
 from grampus.server.repair.ledger_choice import Step, missing, next_step
+from grampus.server.repair.ledger_switch import LedgerReady
 from grampus.server.repair.migration import keep_before_upgrade, migrate_node, migrate_server
 from grampus.storage.generation import Generation
 from grampus.storage.wal.disk import Disk
@@ -51,7 +52,7 @@ async def migrate_ledger(
         return None
     migrate = partial(migrate_server, generation, header, Disk())
     if not header.is_old or len(members.servers) == 1:
-        raise await asyncio.to_thread(migrate)
+        raise await _run_to_end(migrate)
     release = release_of(header.apply_version)
     if not config.migrate:
         raise FolderError(
@@ -65,7 +66,7 @@ async def migrate_ledger(
         await listener.start(config.listen.host, config.listen.node_port)
         try:
             if await _wait_for_choice(identity, members, rank, waits) is Step.MIGRATE:
-                raise await asyncio.to_thread(migrate)
+                raise await _run_to_end(migrate)
         finally:
             clear_cancellation()
             await listener.close()
@@ -74,6 +75,16 @@ async def migrate_ledger(
         generation.number, header.applied_index, members, header.history, header.earlier_histories,
         header.apply_version, damage=f"the ledger is from Grampus {release}",
     )  # fmt: skip
+
+
+async def _run_to_end(migrate: Callable[[], LedgerReady]) -> LedgerReady:
+    """Runs it on a thread. A stop waits for it, because the folder has to stay locked meanwhile."""
+    work = asyncio.get_running_loop().run_in_executor(None, migrate)
+    try:
+        return await asyncio.shield(work)
+    except asyncio.CancelledError:
+        await asyncio.wait([work])
+        raise
 
 
 def _read_rank(generation: Generation, header: Header, id: int) -> LedgerRank:

@@ -4,6 +4,7 @@ import asyncio
 import os
 import shutil
 import tempfile
+import threading
 from contextlib import closing
 from functools import partial
 from unittest.mock import AsyncMock, Mock, patch
@@ -46,6 +47,7 @@ from grampus.storage.wal.disk import Disk
 from grampus.storage.wal.log import DurableLog
 from grampus.storage.wal.record import Entry, HardState, LogCorrupt
 from tests.support.simulators.world.file_damage import HARMS, harm_file
+from tests.support.waiting import PATIENCE
 
 pytestmark = pytest.mark.raft
 
@@ -78,7 +80,8 @@ def test_a_ledger_without_checksums_gets_them_and_keeps_its_rows(folder):
     assert not [*folder.path.rglob("repair"), *folder.path.glob("before-upgrade")]
 
 
-def test_a_server_adds_checksums_without_the_others(folder):
+def server_without_checksums(folder):
+    """Returns its generation, and the checksum of its ledger."""
     generation, servers = Generation(folder.path, 1), (Member(1, "a", "h", 1, 2),) * 3
     generation.prepare()
     with closing(Ledger(generation.ledger / "ledger.db")) as ledger:
@@ -86,6 +89,11 @@ def test_a_server_adds_checksums_without_the_others(folder):
         before = ledger.checksum()
     DurableLog.create(generation.log, (1, 1), HardState(1))
     generation.make_current(Disk())
+    return generation, before
+
+
+def test_a_server_adds_checksums_without_the_others(folder):
+    generation, before = server_without_checksums(folder)
     start = partial(migrate_ledger, Mock(data=folder.path, migrate=False), Mock(), None, print)
     with pytest.raises(LedgerReady) as ready:
         asyncio.run(start())
@@ -93,6 +101,28 @@ def test_a_server_adds_checksums_without_the_others(folder):
     assert asyncio.run(start()) is None
     with closing(Ledger(generation.next.ledger / "ledger.db")) as ledger:
         assert (ledger.checksum(), ledger.database.has_checksums) == (before, True)
+
+
+def test_a_server_that_is_stopped_keeps_its_folder_until_the_migration_ends(folder):
+    server_without_checksums(folder)
+    has_begun, may_end = threading.Event(), threading.Event()
+
+    def slow_migration(*_):
+        has_begun.set()
+        may_end.wait(PATIENCE)
+
+    async def stops_early():
+        server = asyncio.create_task(migrate_ledger(Mock(data=folder.path), Mock(), None, print))
+        await asyncio.to_thread(has_begun.wait, PATIENCE)
+        server.cancel()
+        ended, _ = await asyncio.wait([server], timeout=0.05)
+        may_end.set()
+        with pytest.raises(asyncio.CancelledError):
+            await server
+        return bool(ended)
+
+    with patch("grampus.processes.old_server.migrate_server", slow_migration):
+        assert not asyncio.run(stops_early())
 
 
 def test_a_damaged_index_gets_no_checksums(tmp_path):
