@@ -141,8 +141,9 @@ def _member_conditions(view: ClusterView, row: MemberStatus) -> Iterator[Conditi
         yield Condition(
             "server_down",
             name,
-            f"server {name} serves no clients, because its ledger is damaged",
-            "it is fetching another server's. Keep the others running, and check its disk and log",
+            f"server {name} serves no clients, because its ledger is damaged or awaits a migration",
+            "it is fetching another server's. Keep the others running. Unless you have just"
+            " upgraded with --migrate, check its disk and log",
         )
     elif health.lags and not row.disk:
         why = f": {row.complaint}" if row.complaint else ""
