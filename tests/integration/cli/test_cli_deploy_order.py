@@ -51,7 +51,3 @@ def test_commits_of_unknown_order_need_a_confirmation(deploy, first, second):
     assert deploy(second, "--yes") == ""
 
 
-@pytest.mark.parametrize(("deploy", "seconds", "depth"), [(8, (1, 2), 1)], indirect=["deploy"])
-def test_times_decide_until_all_servers_are_upgraded(deploy):
-    assert deploy(1) == ""
-    assert "is older than" in deploy(0)

@@ -102,7 +102,7 @@ def test_a_mapped_sub_workflow_is_a_trial(items, values):
 def test_the_calls_of_a_loop_are_trials(calls, values):
     db, graph = Book().ledger.database, loop(*calls)
     for index, expected in enumerate(values):
-        assert trial_values(Mock(db=db, version=11), graph, "r", index, b"{}") == expected
+        assert trial_values(Mock(db=db), graph, "r", index, b"{}") == expected
 
 
 @pytest.mark.parametrize(("tag", "fixed"), [('["lr"]', ["seed"]), ("7", ["lr", "seed"])])

@@ -14,9 +14,9 @@ OVERLAPS = ["skip", "queue", "latest", "cancel_old", "allow"]
 class Outage(Office):
     """Times are in intervals of the schedule, so tick 3 is due at 3."""
 
-    def __init__(self, missed, overlap, seconds=600, version=None):
+    def __init__(self, missed, overlap, seconds=600):
         super().__init__()
-        self.do(RaiseVersion(START, version or versions.newest()))
+        self.do(RaiseVersion(START, versions.newest()))
         self.interval, self.db = seconds * 1000, self.ledger.database
         schedule = Schedule(every=self.interval, missed=missed, overlap=overlap)
         workflow = Workflow("w", (Task("a", Shell("true")),), (), schedule)
