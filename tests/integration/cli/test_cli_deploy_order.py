@@ -9,7 +9,7 @@ from tests.integration.cli_node import caller, found
 
 
 @pytest.fixture
-def deploy(request, tmp_path, monkeypatch, capsys, seconds, depth):
+def deploy(tmp_path, monkeypatch, capsys, seconds, depth):
     """Makes a commit for each of `seconds`. Returns a function that deploys one of them from its
     own checkout, and returns the error, or ""."""
     (tmp_path / "origin").mkdir()
@@ -26,7 +26,7 @@ def deploy(request, tmp_path, monkeypatch, capsys, seconds, depth):
         code, _, error = caller(capsys)("deploy", *options)
         return error if code else ""
 
-    with found(tmp_path, monkeypatch, getattr(request, "param", None)):
+    with found(tmp_path, monkeypatch):
         yield run
 
 
@@ -49,5 +49,3 @@ def test_commits_of_unknown_order_need_a_confirmation(deploy, first, second):
     assert deploy(first) == ""
     assert "fetch the whole history" in deploy(second)
     assert deploy(second, "--yes") == ""
-
-

@@ -8,7 +8,6 @@ from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Length, PoolClaim, Retry
 from grampus.ledger.airflow.commands import HandOverTry
 from grampus.ledger.airflow.queries import read_position, read_states
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.elastic.demand import read_demand
 from grampus.ledger.runs import commands as c
 from grampus.ledger.runs.apply.hand_overs import KEPT_ATTEMPTS, MAX_CRASHES
@@ -28,8 +27,6 @@ def waiting(name, count=None, **options):
 class Waits(Dag):
     def __init__(self, *tasks, **options):
         super().__init__(*tasks, airflow_rules=3, **options)
-        assert not self.position(next(iter(self.live))).can_hand_over
-        self.do(RaiseVersion, 11)
 
     def send(self, name, phase, **more):
         asked = HandOver(phase, phase and f"next: {phase}", **more)

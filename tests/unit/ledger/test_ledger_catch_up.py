@@ -108,5 +108,3 @@ def test_ticks_beyond_the_limit_give_a_warning():
     outage.jump(103)
     ((text,),) = outage.db.query("SELECT text FROM run_warning")
     assert "3 before this one got no run" in text
-
-

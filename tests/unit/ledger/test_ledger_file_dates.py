@@ -21,11 +21,11 @@ from tests.unit.ledger.test_ledger_deployments import Site
 
 
 class Cluster(Site):
-    def __init__(self, version=None):
+    def __init__(self):
         self.ledger, self.bundles = Ledger(None), {}
         self.db = self.ledger.database
         self.queries = RunQueries(self.db, GraphCache())
-        self.do(RaiseVersion(0, version or newest()))
+        self.do(RaiseVersion(0, newest()))
 
     def send(self, at, files, names="w", *, is_trial=False, is_compared=True, command="x"):
         """Returns the newest version of the first workflow."""
@@ -76,16 +76,6 @@ def test_dates_follow_the_model_while_old_versions_are_deleted(seed):
         seen.add(version)
         paths = [*files, "/d"]
         assert cluster.dates(version, paths) == [last_change(history, path) for path in paths]
-
-
-def test_a_version_from_before_the_upgrade_is_dated_as_a_whole():
-    cluster = Cluster(12)
-    cluster.send(10, {"/a": 1, "/b": 1}, is_compared=False)
-    cluster.send(20, {"/a": 2, "/b": 1}, is_compared=False)
-    assert cluster.dates(2, ["/a", "/b"]) == [20, 20]
-    cluster.do(RaiseVersion(0, newest()))
-    cluster.send(30, {"/a": 1, "/b": 1})
-    assert [cluster.dates(n, ["/a", "/b"]) for n in (1, 2, 3)] == [[10, 10], [20, 20], [30, 20]]
 
 
 def test_neither_a_race_nor_a_clock_that_goes_back_hides_a_change():

@@ -257,17 +257,6 @@ def test_a_change_that_keeps_the_replicas_needs_no_preflight():
     assert list_preflights(book.queries) == []
 
 
-def test_before_preflights_an_alias_interrupted_a_rolling_update():
-    book = ModelServices(version=10)
-    book.serve(replicas=3, alias="prod")
-    book.settle()
-    book.set(2)
-    while 2 not in book.answering():
-        assert book.step()
-    book.set(3)
-    assert book.service().model == "m@3"
-
-
 def test_finish_ends_a_probation_before_it_overrides_a_later_rejection():
     book = Book(STEPS)
     book.set(2)

@@ -12,6 +12,7 @@ from grampus.api.reruns.outdated_plan import Wanted, find_dates, plan_acceptance
 from grampus.api.reruns.outdated_views import describe_ticks
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.datasets.damage import describe_damage
+from grampus.domain.datasets.expiry import KEPT_CHANGES
 from grampus.domain.datasets.partitions import PartitionChange
 from grampus.domain.workflow import Schedule, StartWorkflow, Task
 from grampus.ledger.datasets.commands import (
@@ -311,7 +312,7 @@ def test_a_rerun_that_reuses_the_writer_of_a_restored_partition_stays_outdated(s
     assert site.outdated() == []
 
 
-def test_the_indexes_find_the_same_undo_points_as_the_whole_history(site, monkeypatch):
+def test_the_indexes_find_the_same_undo_points_as_the_whole_history(site):
     random, found = Random(1), {}
     sql = "INSERT INTO dataset_write VALUES (?, ?, 'w', 0, ?, '', '', ?, ?, 0, 0)"
     for name in map(str, range(1, 30)):
@@ -320,8 +321,16 @@ def test_the_indexes_find_the_same_undo_points_as_the_whole_history(site, monkey
             run = random.choice(["", random.choice(ids)])
             site.db.execute(sql, (name, version, run, random.randint(1, 2), random.choice(ids)))
         found[name] = read_undo_points(site.db, name)
-    monkeypatch.setattr("grampus.ledger.datasets.history.has_partitions", lambda db: False)
-    assert found == {name: read_undo_points(site.db, name) for name in found}
+
+    def spans(name, rows):
+        sql = f"SELECT min(version) - 1, max(version) FROM dataset_write WHERE name = ? AND {rows}"
+        return site.db.query(f"{sql} ORDER BY 2 DESC LIMIT {KEPT_CHANGES}", (name,))
+
+    for name, points in found.items():
+        runs = spans(name, "top != '' GROUP BY top, round")
+        others = spans(name, "backfill != '' GROUP BY backfill")
+        others += spans(name, "top = '' GROUP BY version")
+        assert points == {before for before, _ in runs + others} | {after for _, after in runs}
 
 
 def test_dropping_partitions_leaves_the_others(site):
