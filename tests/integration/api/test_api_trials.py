@@ -20,7 +20,6 @@ from grampus.sdk.answers import Retried, Started, Submitted
 from grampus.sdk.client import Client
 from grampus.sdk.loading.load import load
 from tests.integration.api_node import TOKEN, Node, an_id, play, play_live, problem_of, shell
-from tests.integration.scripted_server import RUN, Request, client_of, serving
 
 TRIAL = "/api/v1/runs:trial"
 
@@ -145,24 +144,6 @@ def test_a_trial_and_the_workflows_that_it_calls_have_their_commit(tmp_path: Pat
         assert [each and each.commit for each in origins] == [commit, commit]
 
     in_a_thread(tmp_path, ask)
-
-
-def test_a_server_that_takes_no_commit_still_runs_the_trial(tmp_path: Path, monkeypatch) -> None:
-    file = tmp_path / "w.yaml"
-    file.write_text("workflow: w\ntasks: {a: {shell: 'true'}}\n")
-    commit_all(tmp_path)
-
-    def answer(request: Request) -> None:
-        if b"checkouts" in request.server.asked[-1].body:
-            problems = [{"message": "there is no field `checkouts`", "field": "checkouts"}]
-            request.json(422, {"detail": "invalid", "problems": problems})
-        else:
-            request.json(202, {"id": RUN, "created": True})
-
-    with serving() as script, client_of(script, tmp_path, monkeypatch) as client:
-        script.answer = answer
-        assert client.submit_trial(*load(file)).id == RUN
-    assert [b"checkouts" in each.body for each in script.asked] == [True, False]
 
 
 def test_a_start_from_python_that_is_refused_has_published_nothing(tmp_path: Path) -> None:

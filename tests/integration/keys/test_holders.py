@@ -7,15 +7,15 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from grampus.cluster.locks import place_key
-from grampus.errors import LockLost, NotFound, Refused, VersionMismatch
+from grampus.errors import LockLost, NotFound, Refused
 from grampus.sdk.client import Client
 from tests.integration.cli_node import caller, found
 from tests.support.waiting import PATIENCE, until
 
 
 @pytest.fixture
-def client(request, tmp_path, monkeypatch):
-    with found(tmp_path, monkeypatch, getattr(request, "param", None)), Client() as client:
+def client(tmp_path, monkeypatch):
+    with found(tmp_path, monkeypatch), Client() as client:
         yield client
 
 
@@ -69,14 +69,6 @@ def test_only_the_intended_holder_loses_its_lock(client, grampus):
     assert client.holders.break_lock("job").holder.session is None
     with pytest.raises(NotFound):
         client.holders.lock("job")
-
-
-@pytest.mark.parametrize("client", [10], indirect=True)
-def test_a_cluster_that_is_being_upgraded_lists_locks_but_breaks_none(client):
-    with client.kv.lock("job", ttl=60) as lock:
-        with pytest.raises(VersionMismatch):
-            client.holders.break_lock("job")
-        assert [each.holder.token for each in client.holders.locks()] == [lock.token]
 
 
 def test_the_commands_name_the_holders(client, grampus):

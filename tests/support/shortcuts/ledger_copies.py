@@ -8,6 +8,7 @@ Tests that replace the scripts keep migrating, and so do real nodes and ledger f
 """
 
 from functools import lru_cache
+from types import SimpleNamespace
 
 import apsw
 
@@ -16,8 +17,10 @@ from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.migrations.scripts import migrate_schema, scripts
 from grampus.storage.sqlite import Database
+from grampus.storage.sqlite.migrations import schema_version
 
 _RAISE = encode_command(RaiseVersion(0, 0))[:-2]
+_CREATE = Ledger._create
 _HANDLERS = versions.handlers
 _SCRIPTS = dict(scripts())
 #: Bytes 18 and 19 of a SQLite file say whether it has a WAL, which a database in memory can't have.
@@ -27,20 +30,26 @@ _WITHOUT_WAL = b"\x01\x01"
 @lru_cache(maxsize=64)
 def _migrated(content, version):
     connection = apsw.Connection(":memory:")
-    connection.deserialize("main", content[:18] + _WITHOUT_WAL + content[20:])
+    if content:
+        connection.deserialize("main", content[:18] + _WITHOUT_WAL + content[20:])
     database = Database(connection, ":memory:")
     database.execute("PRAGMA foreign_keys = ON")
+    if schema_version(database) == 0:
+        _CREATE(SimpleNamespace(_db=database))
     with database.transaction():
         migrate_schema(database, version)
     return connection
 
 
 def _copy_migrated(ledger, version):
+    """Returns False if the ledger has to run the scripts itself."""
     connection = ledger.database._connection
-    if not connection.in_transaction and _SCRIPTS.items() <= scripts().items():
-        source = _migrated(connection.serialize("main"), version)
-        with connection.backup("main", source, "main") as backup:
-            backup.step()
+    if connection.in_transaction or not _SCRIPTS.items() <= scripts().items():
+        return False
+    source = _migrated(connection.serialize("main"), version)
+    with connection.backup("main", source, "main") as backup:
+        backup.step()
+    return True
 
 
 @lru_cache(maxsize=32)
@@ -56,13 +65,11 @@ def _handlers(version):
 
 
 def install():
-    create, apply = Ledger._create, Ledger.apply
+    apply = Ledger.apply
 
     def create_from_copy(ledger):
-        with ledger.database.transaction():
-            migrate_schema(ledger.database, 1)
-        _copy_migrated(ledger, versions.OLDEST_APPLIED)
-        create(ledger)
+        if not _copy_migrated(ledger, versions.OLDEST_APPLIED):
+            _CREATE(ledger)
 
     def apply_to_copy(ledger, index, term, commands):
         if commands and commands[0].startswith(_RAISE) and index == ledger.applied_index + 1 == 1:
