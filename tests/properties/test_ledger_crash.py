@@ -19,6 +19,7 @@ from grampus.consensus.log_limits import LogLimits
 from grampus.consensus.single_node import log_writer
 from grampus.consensus.single_node.replica import SingleNodeReplica
 from grampus.domain.workflow import Shell, Task, Workflow
+from grampus.errors import OutcomeUnknown
 from grampus.ledger.keys.commands import Put
 from grampus.ledger.keys.commands import encode_command as encode_key
 from grampus.ledger.ledger import Ledger
@@ -183,12 +184,12 @@ def test_a_ledger_that_cannot_be_written_stops_the_log_and_goes_on_after(
         disk.failure = failure
         done, asked = [0], [0]
         at = tmp_path / str(left)
-        folders(at)
+        Ledger(folders(at)[1] / "ledger.db").close()
         with recorded(disk):
             disk.left = left
             try:
                 asyncio.run(feed(at, done, asked))
-            except (StorageFailed, Stopped) as error:
+            except (StorageFailed, Stopped, OutcomeUnknown) as error:
                 told.append(str(error))
         count, found = reopened(at)
         assert done[0] <= count <= max(asked[0], done[0])

@@ -129,7 +129,7 @@ def retry(world: World, run: str, workflow: Workflow, data: Any) -> None:
 def succeed_late(world: World, gone: Any) -> None:
     """The success of a lost attempt counts only while its task waits for the next attempt."""
     state = world.queries().tasks(gone.run)[gone.index].state
-    counts = state == TaskState.READY and world.ledger.apply_version == newest()
+    counts = state == TaskState.READY
     answer = world.report(gone.session, gone.n, AttemptState.SUCCEEDED)
     assert answer == ("done" if counts else "stale")
 
@@ -280,7 +280,7 @@ def test_a_start_of_an_older_epoch_is_refused() -> None:
     assert refused.code == "stale-epoch"
 
 
-def test_attempts_of_an_ended_session_are_lost_and_its_late_reports_are_stale() -> None:
+def test_attempts_of_an_ended_session_are_lost_and_its_late_failures_are_stale() -> None:
     world = World()
     world.propose(
         ApplyWorkflow(1, "w", pack_definition(Workflow("w", (Task("a", Shell("true")),)).content()))
@@ -289,7 +289,7 @@ def test_attempts_of_an_ended_session_are_lost_and_its_late_reports_are_stale() 
     world.turn()
     ((session, n),) = world.attempts
     world.propose(EndWorkerSession(world.now, session, "gone"))
-    assert world.report(session, n, AttemptState.SUCCEEDED) == "stale"
+    assert world.report(session, n, AttemptState.FAILED, 1) == "stale"
     (task,) = world.queries().tasks("r1")
     assert task.state == TaskState.READY
     assert [a.state for a in task.attempts] == [AttemptState.LOST]

@@ -8,6 +8,7 @@ import pytest
 
 pytest.importorskip("grampus_raft", reason="the binding of Raft is not built")
 
+from grampus.ledger.versions import OLDEST_APPLIED
 from tests.simulation.play import Seeds, in_turn, soaks
 from tests.support.simulators.cluster.faults import FAULT_KINDS
 from tests.support.simulators.cluster.next_version import NEWEST, NEXT
@@ -51,7 +52,7 @@ def test_the_seeds_of_clusters_reach_what_they_are_for() -> None:
     wanted += ["compacted", "apply version raised", "marked", "mark: VersionMismatch", "downgraded"]
     assert [what for what in wanted if not seen[what]] == []
     assert seen["answered"] > 10 * seen["unknown"]
-    assert seen[f"ended at version {NEXT}"] > seen["ended at version 1"]
+    assert seen[f"ended at version {NEXT}"] > seen[f"ended at version {OLDEST_APPLIED}"]
 
 
 def test_a_cluster_of_the_newest_version_agrees_and_answers() -> None:

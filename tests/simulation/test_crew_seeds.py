@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 
-from grampus.ledger.versions import newest
+from grampus.ledger.versions import OLDEST_APPLIED, newest
 from tests.simulation.play import Seeds, in_turn, soaks
 from tests.support.simulators.node.worker_fleet import FAULT_KINDS, MODULE, run_seed
 
@@ -39,7 +39,7 @@ def test_the_seeds_reach_what_they_are_for() -> None:
         "lost as fenced",
         "machine was suspended",
         "WorkerMarkedSilent",
-        "ended at version 1",
+        f"ended at version {OLDEST_APPLIED}",
     ]
     assert [what for what in wanted if not seen[what]] == []
     assert seen[f"ended at version {newest()}"] >= len(COVERING) * 2 / 3

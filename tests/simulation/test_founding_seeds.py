@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from grampus.ledger.versions import newest
+from grampus.ledger.versions import OLDEST_APPLIED, newest
 from grampus.server.bootstrap import assembly_rules
 from tests.simulation.play import Seeds, in_turn, soaks
 from tests.support.simulators.cluster.founding import MODULE, FoundingCluster, run_seed
@@ -17,7 +17,7 @@ SEEDS = Seeds(run_seed, MODULE)
 def test_servers_found_one_cluster_and_replace_emptied_ones():
     seen = SEEDS.end_well([3, 4, 7, 10])
     assert all(seen[event] for event in ("founded", "replaced", "majority lost"))
-    assert seen[f"ended at version {newest()}"] > seen["ended at version 1"]
+    assert seen[f"ended at version {newest()}"] > seen[f"ended at version {OLDEST_APPLIED}"]
 
 
 class LonelyFounder(FoundingCluster):

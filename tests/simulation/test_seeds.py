@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 
-from grampus.ledger.versions import newest
+from grampus.ledger.versions import OLDEST_APPLIED, newest
 from tests.simulation.play import Seeds, in_turn, soaks
 from tests.support.simulators.node.simulation import FAULT_KINDS, MODULE, run_seed
 
@@ -31,7 +31,7 @@ def test_a_seed_is_one_history() -> None:
 @pytest.mark.parametrize(
     ("seeds", "at_newest"),
     [
-        ((4, 5, 6, 19, 22, 26, 28, 36, 40), 4),
+        ((4, 5, 6, 19, 22, 26, 28, 31, 36, 40), 4),
         pytest.param(range(1, 41), 30, marks=pytest.mark.more_seeds),
     ],
 )
@@ -52,7 +52,7 @@ def test_the_seeds_reach_what_they_are_for(seeds, at_newest) -> None:
         "TaskWork",
         "TaskCancelling",
         "upgraded",
-        "ended at version 1",
+        f"ended at version {OLDEST_APPLIED}",
     ]
     assert [what for what in wanted if not seen[what]] == []
     assert seen[f"ended at version {newest()}"] - seen["upgraded"] >= at_newest
