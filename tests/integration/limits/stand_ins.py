@@ -53,7 +53,7 @@ def with_stand_ins(backend):
         cluster=SimpleNamespace(
             view=alone.view,
             snapshot=alone.snapshot,
-            request=lambda action, name: alone.request("status", ""),
+            request=lambda action, name, accept_loss=False: alone.request("status", ""),
             make_token=returning(("token", 1)),
             list_tokens=returning([]),
             revoke=returning(None),
