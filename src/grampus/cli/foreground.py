@@ -11,6 +11,7 @@ from typing import Any
 
 from grampus.cli.output import note
 from grampus.config import Config, load_config
+from grampus.system.process_log import write_counts
 
 
 def print_hints(config: Config, url: str) -> None:
@@ -20,6 +21,14 @@ def print_hints(config: Config, url: str) -> None:
         note(f"other commands need the variable GRAMPUS_STATE={config.state} to find it")
     if config.tls_certificate is not None and url.startswith("http:"):
         note("the setting tls_certificate has no effect, because the API uses HTTP on this machine")
+
+
+def run_node(main: Coroutine[Any, Any, None]) -> None:
+    """Runs a node or a worker. If it fails, the error is the last line of its log."""
+    try:
+        asyncio.run(main)
+    finally:
+        write_counts()
 
 
 async def run_until_signal(

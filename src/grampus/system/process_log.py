@@ -99,9 +99,8 @@ def start_logging(level: str, format: str) -> None:
     stderr = logging.StreamHandler()
     stderr.setLevel(level.upper())
     for handler in (stderr, RECENT_LOG):
-        repeats = RepeatFilter(handler.handle)
-        handler.addFilter(repeats)
-        atexit.register(repeats.flush, 0)
+        handler.addFilter(RepeatFilter(handler.handle))
+    atexit.register(write_counts)
     if format == "json":
         stderr.setFormatter(JsonFormatter())
         sys.stderr = PrintedLines(stderr.handle)
@@ -110,6 +109,14 @@ def start_logging(level: str, format: str) -> None:
         threading.excepthook = lambda failure: _log_uncaught(failure.exc_value)
     logging.basicConfig(format=TEXT, handlers=[stderr, RECENT_LOG])
     logging.getLogger("grampus").setLevel(min(stderr.level, logging.INFO))
+
+
+def write_counts() -> None:
+    """Writes the counts of all repeated lines now."""
+    for handler in logging.getLogger().handlers:
+        for each in handler.filters:
+            if isinstance(each, RepeatFilter):
+                each.flush(0)
 
 
 def start_child_logging() -> None:

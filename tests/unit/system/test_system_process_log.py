@@ -122,3 +122,22 @@ def test_the_settings_are_checked(tmp_path):
     assert load_config({}, environ).log_level == "debug"
     with pytest.raises(InvalidInput, match="text, json"):
         load_config({"log_format": "xml"}, environ)
+
+
+def test_the_error_of_a_node_comes_after_the_counts_of_its_lines():
+    code = f"""{NODE}
+from grampus.cli.foreground import run_node
+
+async def fail():
+    for _ in range(SHOWN + 2):
+        log.warning("refused")
+    raise ValueError
+
+try:
+    run_node(fail())
+except ValueError:
+    print("error: it was replaced", file=sys.stderr)
+"""
+    *_, count, last = run(code, "info", "text").stderr.splitlines()
+    assert "refused (2 more times" in count
+    assert last == "error: it was replaced"

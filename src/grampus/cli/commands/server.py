@@ -120,8 +120,8 @@ def start(
       grampus server start --data ./s2 --listen 10.0.0.2:8470 \\
           --join 10.0.0.1:8470 --token-file token
     """
-    import asyncio
 
+    from grampus.cli.foreground import run_node
     from grampus.cli.peer_options import read_peer_options
     from grampus.config import load_config, require_data_folder
     from grampus.errors import UsageError
@@ -140,7 +140,7 @@ def start(
     fork_if_init()
     start_logging(config.log_level or "info", config.log_format)
     restore_privacy(config.data)
-    asyncio.run(_run(config, _start_options(config, init, join, token_file, peer_options)))
+    run_node(_run(config, _start_options(config, init, join, token_file, peer_options)))
 
 
 def _start_options(

@@ -77,8 +77,8 @@ def up(
     Example:
       grampus up --data ./data --slots 4
     """
-    import asyncio
 
+    from grampus.cli.foreground import run_node
     from grampus.config import load_config, require_data_folder
     from grampus.processes.container import fit_to_container
     from grampus.processes.up_options import with_last_options
@@ -94,7 +94,7 @@ def up(
     fork_if_init()
     start_logging(config.log_level or "warning", config.log_format)
     config, restored = with_last_options(fit_to_container(config))
-    asyncio.run(_run(config, restored, detach))
+    run_node(_run(config, restored, detach))
 
 
 async def _run(config: Config, restored: str, detach: bool) -> None:

@@ -172,12 +172,12 @@ def start(
     Example:
       grampus worker start --data ./w1 --join 10.0.0.1:8470 --token-file token
     """
-    import asyncio
     import os
     from pathlib import Path
 
     from msgspec.structs import replace
 
+    from grampus.cli.foreground import run_node
     from grampus.cli.worker_lifetime import data_folder, read_departure, with_suffix
     from grampus.cluster.shared_secret import read_secret
     from grampus.config import load_config
@@ -217,7 +217,7 @@ def start(
         secrets = [
             each for each in files if each.is_file() and each.parent.name not in ("fd", "dev")
         ]
-        asyncio.run(_run(config, servers, shown, detach, departure, probe, secrets))
+        run_node(_run(config, servers, shown, detach, departure, probe, secrets))
 
 
 async def _run(
