@@ -28,7 +28,7 @@ TRANSLATED = frozenset({
     "depends_on_past", "ignore_first_depends_on_past", "priority_weight", "weight_rule", "queue",
     "pool", "pool_slots", "execution_timeout", "trigger_rule", "max_active_tis_per_dagrun",
     "max_active_tis_per_dag", "task_concurrency", "schedule_interval", "timetable", "concurrency",
-    "wait_for_downstream", "deferrable",
+    "wait_for_downstream", "deferrable", "outlets",
 })  # fmt: skip
 #: Arguments that Airflow's library handles inside the attempt.
 BY_LIBRARY = frozenset({

@@ -90,7 +90,7 @@ def _condition_of(value: Any) -> AssetCondition | None:
 
 def with_assets(facts: TaskFacts, task: Any) -> TaskFacts:
     inlets, outlets = _listed(task.inlets), _listed(task.outlets)
-    uses = [name for name in facts.uses if name not in ("inlets", "outlets", "@asset")]
+    uses = [name for name in facts.uses if name not in ("inlets", "@asset")]
     if any(is_a(each, "AssetAlias") for each in inlets):
         uses.append("an asset alias as an inlet")
     if not all(is_a(each, "Asset", "AssetRef", "AssetAlias") for each in inlets):
