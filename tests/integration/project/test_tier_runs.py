@@ -236,7 +236,7 @@ def test_recording_counts_child_processes_and_forgets_deleted_files(checkout):
 
 def test_recording_runs_the_reference_files_and_scales_by_them(checkout):
     reference = checkout.root / scaling.REFERENCES[0]
-    reference.parent.mkdir()
+    reference.parent.mkdir(parents=True)
     work = "sum(range(5_000_000))"
     reference.write_text(f"{HEAD}def test_fixed(): assert {work} and 'MOOD' not in os.environ")
     checkout.write("alike", f"def test_alike(): {work}")

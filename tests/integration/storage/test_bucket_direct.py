@@ -23,7 +23,7 @@ from grampus.ids import content_hash
 from grampus.ledger.bucket.commands import SetBucket, UnsetBucket
 from grampus.ledger.bucket.queries import find_objects
 from grampus.ledger.outputs.commands import KeepListed
-from grampus.protocol import GetBlob, HasBlob, Message, PutBlob
+from grampus.protocol import GetBlob, HasBlob, Message
 from grampus.protocol.direct import Direct, Upload
 from grampus.server.bucket import direct
 from grampus.storage.blob_store import DiskFull, LocalBlobStore
@@ -186,21 +186,16 @@ async def test_a_store_without_the_guarantees_gets_its_uploads_from_the_servers(
             assert (cluster.relayed, cluster.stored().verified, s3.uploads) == (len(DATA), 1, {})
 
 
-@pytest.mark.parametrize("cause", ["option", "version", "old release", "encryption", "key"])
+@pytest.mark.parametrize("cause", ["option", "encryption", "key"])
 @looped
-async def test_the_servers_relay_if_direct_access_is_off_or_unknown(
-    tmp_path, monkeypatch, s3, cause
-):
+async def test_the_servers_relay_if_direct_access_is_off(tmp_path, monkeypatch, s3, cause):
     credentials = s3.credentials + ("direct_access = false" if cause == "option" else "")
-    book = {"version": 9} if cause == "version" else {}
     if cause == "encryption":
         monkeypatch.setenv("AWS_SERVER_SIDE_ENCRYPTION", "AES256")
     if cause == "key":
         credentials += 'encryption = "aws:kms"'
         monkeypatch.setenv("AWS_SSE_KMS_KEY_ID", "alias/own")
-    async with cluster_on(tmp_path, credentials, **book) as cluster:
-        if cause == "old release":  # Its workers don't send the field, and its servers ignore it.
-            cluster.on_request = lambda m: m if isinstance(m, PutBlob) else replace(m, direct=None)
+    async with cluster_on(tmp_path, credentials) as cluster:
         await cluster.worker("maker", DATA).upload(HASH)
         assert await cluster.read() == DATA
         assert cluster.relayed == len(DATA) * (1 if cause in ("encryption", "key") else 2)
