@@ -62,7 +62,7 @@ def test_a_cluster_of_the_newest_version_agrees_and_answers() -> None:
 
 def test_most_seeds_of_a_soak_begin_at_the_newest_version() -> None:
     versions = [choose_settings(World(seed)).initial_version for seed in range(101, 133)]
-    assert (versions.count(NEWEST), versions.count(1)) == (24, 8)
+    assert (versions.count(NEWEST), versions.count(OLDEST_APPLIED)) == (24, 8)
 
 
 @in_turn({*range(1, 22), 29, 31, 33, 34} - set(COVERING), size=2)

@@ -59,7 +59,8 @@ def reading(folder: Path, **settings: str) -> Iterator[Reader]:
     """Starts a node, and provides the credentials that the guides expect you to bring."""
     ground, port = Ground(folder), free_port()
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
-    ground.env |= {"PATH": path, "GRAMPUS_NAME": "laptop", **settings}
+    # As on a terminal, a command's output and its messages keep their order.
+    ground.env |= {"PATH": path, "GRAMPUS_NAME": "laptop", "PYTHONUNBUFFERED": "1", **settings}
     with receiving() as slack, ground.up("--listen", f"127.0.0.1:{port}"):
         reader = Reader(ground, port)
         (reader.folder / "slack-url.txt").write_text(slack.url)
