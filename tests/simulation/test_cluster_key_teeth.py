@@ -4,7 +4,6 @@ them.
 
 from __future__ import annotations
 
-import inspect
 from typing import Any
 
 import pytest
@@ -103,12 +102,6 @@ def leaves_the_keys_of_a_session_that_is_over(patch: Patch) -> None:
         return delete(space, command)
 
     patch.setattr(apply_sessions, "end", careless)
-    for table in versions.cluster_handlers.HANDLERS.values():
-        for kind in [kind for kind in table if inspect.unwrap(table[kind]) is delete]:
-            patch.setitem(table, kind, careless)
-
-
-# -- watches ------------------------------------------------------------------------------------
 
 
 @bug(1)

@@ -368,10 +368,9 @@ def _twice(patch: Patch) -> None:
 
 
 def _handler(patch: Patch, name: str, handler: Callable[[Any, Any], Any]) -> None:
-    """In every version that has one of that name."""
-    for version, table in list(HANDLERS.items()):
-        replaced = {k: handler if known.__name__ == name else known for k, known in table.items()}
-        patch.setitem(HANDLERS, version, replaced)
+    """Replaces the handlers with that name."""
+    for kind in [kind for kind, known in HANDLERS.items() if known.__name__ == name]:
+        patch.setitem(HANDLERS, kind, handler)
 
 
 def _replace(loaded: Any, **fields: Any) -> Any:
