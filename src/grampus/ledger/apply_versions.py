@@ -8,3 +8,4 @@ CHOICE_VERSION = 15  # With users, a secret that nobody chose names for reaches 
 SHARE_VERSION = 15  # Keys belong to teams, and each user has a share of the keys and sessions.
 PRIVATE_LINEAGE_VERSION = 15  # Lineage remembers that a run was private.
 FIVE_RULES_VERSION = 15  # Every workflow follows the five rules of data.
+DATES_VERSION = 15  # After any history, one repair makes every date right.
