@@ -11,8 +11,7 @@ import pytest
 
 from grampus.domain.run import FINAL_ATTEMPT, AttemptState, RunState
 from grampus.errors import GrampusError
-from grampus.ledger.runs.apply import attempts, control, worker_sessions
-from grampus.ledger.runs.apply.handlers import HANDLERS
+from grampus.ledger.runs.apply import attempts, control, runs, worker_sessions
 from grampus.ledger.runs.apply.reruns import planning
 from grampus.ledger.runs.apply.workflows import schedules, workflows
 from grampus.protocol import Ack
@@ -208,7 +207,7 @@ def gives_a_new_warden_the_session_of_the_old_one(patch: Patch) -> None:
         )
         return original(change, command) if old is None else old[0]
 
-    _handler(patch, "open_session", same)
+    patch.setattr(worker_sessions, "open_session", same)
 
 
 @bug(2)
@@ -221,7 +220,7 @@ def throws_dice_in_apply(patch: Patch) -> None:
 @bug(4)
 def cancels_only_what_runs(patch: Patch) -> None:
     """A cancel is answered, and what had not started goes on."""
-    _handler(patch, "cancel_run", lambda change, command: RunState.CANCELLING)
+    patch.setattr(runs, "cancel_run", lambda change, command: RunState.CANCELLING)
 
 
 @bug(scenarios.RetryAfterCancel)
@@ -365,12 +364,6 @@ def _twice(patch: Patch) -> None:
         await carry_out(self, _replace(turn, commands=tuple(doubled)))
 
     patch.setattr(ScheduleDriver, "_execute", again)
-
-
-def _handler(patch: Patch, name: str, handler: Callable[[Any, Any], Any]) -> None:
-    """Replaces the handlers with that name."""
-    for kind in [kind for kind, known in HANDLERS.items() if known.__name__ == name]:
-        patch.setitem(HANDLERS, kind, handler)
 
 
 def _replace(loaded: Any, **fields: Any) -> Any:
