@@ -84,11 +84,11 @@ class TableSite(Site):
         reversals = tuple(plan_undo(self.queries(), run))
         return self.do(UndoWrites(self.now, run, reversals, change("").content, "ann"))
 
-    def succeed(self, key, texts=None, dataset="sales"):
+    def succeed(self, key, texts=None, dataset="sales", depth=0):
         self.attempts.pop(key, None)
         if texts is not None:
             self.stage(attempt_stage(*key), texts, dataset)
-            depth = next(iter(texts), "").count("/") + 1
+            depth = depth or next(iter(texts), "").count("/") + 1
             self.propose(OfferPartitions(self.now, *key, dataset, len(texts), depth, 0))
         answer = self.report_on(key)
         self.lead()
@@ -125,7 +125,10 @@ class TableSite(Site):
     def table(self, version=None, run="", dataset="sales"):
         key = latest_key(self.db, dataset, line_of(self.db, run))
         found = read_partitions(self.db, key._replace(version=version or key.version))
-        return {each.name: self.texts[each.partition.hash] for each in found}
+        return {each.name: self.text_of(each.partition) for each in found or ()}
+
+    def text_of(self, partition):
+        return self.texts[partition.hash] if partition.size else ""
 
     def tidy(self):
         for _ in range(1_000):
