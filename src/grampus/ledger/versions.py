@@ -36,6 +36,7 @@ from grampus.ledger.datasets.partition_handlers import PARTITIONED_VERSIONS
 from grampus.ledger.datasets.trial_guard import TRIAL_GUARD, TRIAL_GUARD_OF_DEPENDENTS
 from grampus.ledger.datasets.turns import TURNS
 from grampus.ledger.datasets.undo import UNDO
+from grampus.ledger.date_states.observe import OPEN_DATES
 from grampus.ledger.dates.handlers import DATES, RENAMES
 from grampus.ledger.deadlines import handlers as deadlines
 from grampus.ledger.dependents.handlers import DEPENDENTS, OUTDATED
@@ -110,7 +111,7 @@ SUBJECTS: tuple[Subject, ...] = (
     DATASETS, TRIAL_GUARD, TURNS, IDLE_TURNS, EARLY_EXPIRY, UNDO, PARTITIONED_VERSIONS,
     # These observe the events of all commands above. A subject that changes runs belongs there.
     ASSETS,
-    SUCCEEDED_TICKS, DATES,
+    SUCCEEDED_TICKS, DATES, OPEN_DATES,
     deadlines.DEADLINES,
     alerts.ALERTS, CONDITIONS,
     heartbeat_calls.HEARTBEATS,

@@ -489,6 +489,7 @@ CREATE TABLE follower (schedule TEXT PRIMARY KEY, seen INTEGER NOT NULL) WITHOUT
 CREATE TABLE follower_name (
     schedule TEXT NOT NULL, name TEXT NOT NULL, PRIMARY KEY (schedule, name)
 ) WITHOUT ROWID;
+CREATE INDEX follower_name_by_name ON follower_name (name);
 
 CREATE TABLE former_author (
     person TEXT NOT NULL, pattern TEXT NOT NULL, last_save INTEGER NOT NULL,
@@ -683,6 +684,13 @@ CREATE INDEX notification_by_channel ON notification (channel, id);
 CREATE INDEX notification_by_end ON notification (ended, id) WHERE ended IS NOT NULL;
 CREATE INDEX notification_open ON notification (channel, id) WHERE ended IS NULL;
 CREATE INDEX notification_sent ON notification (channel, id) WHERE state = 'sent' AND test = 0;
+
+CREATE TABLE open_date (
+    schedule TEXT NOT NULL, tick INTEGER NOT NULL, last INTEGER NOT NULL, kind TEXT NOT NULL,
+    run TEXT NOT NULL DEFAULT '', reason TEXT NOT NULL DEFAULT '', at INTEGER NOT NULL,
+    failures INTEGER NOT NULL DEFAULT 0, per TEXT NOT NULL DEFAULT '',
+    PRIMARY KEY (schedule, tick, last)
+) STRICT, WITHOUT ROWID;
 
 CREATE TABLE origin (
     run TEXT PRIMARY KEY, schedule TEXT NOT NULL DEFAULT '', owner TEXT NOT NULL DEFAULT '',
@@ -1095,6 +1103,10 @@ CREATE INDEX tick_link_of_pattern ON tick_link (first) WHERE used GLOB '#*[*]*';
 CREATE INDEX tick_link_of_range ON tick_link (used, last, stale) WHERE last > first;
 CREATE INDEX tick_link_of_tick ON tick_link (used, first, last, stale) WHERE last = first;
 CREATE INDEX tick_link_stale ON tick_link (schedule, tick, last) WHERE stale > 0;
+
+CREATE TABLE tick_reader (
+    workflow TEXT PRIMARY KEY, grain INTEGER NOT NULL, has_window INTEGER NOT NULL
+) STRICT, WITHOUT ROWID;
 
 CREATE TABLE tick_version (
     used TEXT NOT NULL, date INTEGER NOT NULL, schedule TEXT NOT NULL, name TEXT NOT NULL,

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from grampus.domain.run import RunState
+from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.rows import CANCELLED, FAILED, OPEN, SUCCEEDED, set_tick, settle
+from grampus.ledger.date_states.observe import follow_date
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import RunFinished, RunRetried, RunSubmitted
 from grampus.ledger.subject import Subject, on_events
@@ -31,8 +33,17 @@ def follow_run(
         settle(tx, event.at, id)
 
 
+def _follow(
+    tx: RunTransaction, event: RunSubmitted | RunFinished | RunRetried, of_run: RunTick
+) -> None:
+    if tx.version >= DATES_VERSION:
+        follow_date(tx, event, of_run)
+    if of_run.backfill:
+        follow_run(tx, event, of_run)
+
+
 def record_succeeded_ticks(tx: RunTransaction, events: list[object]) -> None:
-    record_ticks(tx, events, follow_run)
+    record_ticks(tx, events, _follow)
 
 
 SUCCEEDED_TICKS = Subject(wraps=[on_events(record_succeeded_ticks)])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.dates.period_runs import ask_for_periods
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.succeeded_ticks.apply import ask_for_task, recount
@@ -17,6 +18,7 @@ _COLUMNS = (
     ("period_run", "name"), ("accepted_time", "workflow"),
     ("newest_date", "workflow"), ("failing", "workflow"), ("last_success", "workflow"),
 )  # fmt: skip
+_DATES_COLUMNS = (("open_date", "schedule"),)
 _WINDOW_COLUMNS = (("tick_window", "schedule"), ("run_coverage", "schedule"))
 
 
@@ -41,7 +43,8 @@ def move_dates(tx: RunTransaction, at: int, old: str, new: str) -> None:
         for (task,) in db.query(sql, (asked,)):
             ask_for_periods(tx, other, task)
     _settle_shared_dates(tx, old, new)
-    for table, column in (*_COLUMNS, *_WINDOW_COLUMNS):
+    newer = _DATES_COLUMNS if tx.version >= DATES_VERSION else ()
+    for table, column in (*_COLUMNS, *_WINDOW_COLUMNS, *newer):
         change = f"SET {column} = {_renamed(column)} WHERE {_of_old(column)}"
         db.execute(f"UPDATE OR IGNORE {table} {change}", names)
     sql = f"SELECT {_renamed('name')} FROM data_name WHERE {_of_old('name')} ORDER BY name"

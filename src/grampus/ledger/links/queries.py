@@ -68,14 +68,14 @@ class Cause(NamedTuple):
     ran_again: bool
 
 
-def _links(db: Database) -> str:
+def shown_links(db: Database) -> str:
     """Returns the table `tick_link` without the hidden dates of pruned workflows."""
     has_hidden = db.one("SELECT 1 FROM pruned_workflow LIMIT 1")
     return _NOT_PRUNED if has_hidden else "tick_link"
 
 
 def _select(db: Database) -> str:
-    return f"SELECT {', '.join(Link._fields)} FROM {_links(db)}"
+    return f"SELECT {', '.join(Link._fields)} FROM {shown_links(db)}"
 
 
 def read_outdated(
@@ -84,10 +84,10 @@ def read_outdated(
     """`replaced` is as in `find_outdated`. The `expected` links count as stale."""
     db = queries.database
     stale = list(map(Link._make, db.query(f"{_select(db)} WHERE stale > 0")))
-    return find_outdated([*stale, *expected], partial(_links_to, db), replaced)
+    return find_outdated([*stale, *expected], partial(links_to, db), replaced)
 
 
-def _links_to(db: Database, name: str) -> list[Link]:
+def links_to(db: Database, name: str) -> list[Link]:
     where = "WHERE used = ?1 AND stale >= 0 AND last"
     sql = f"{_select(db)} {where} = first UNION ALL {_select(db)} {where} > first"
     return list(map(Link._make, db.query(sql, (name,))))
@@ -102,7 +102,7 @@ def count_outdated(queries: RunQueries) -> Counter[str]:
     if not db.one("SELECT 1 FROM tick_link WHERE stale > 0"):
         return Counter()
     longest = db.value("SELECT max(last - first) FROM tick_link WHERE last > first")
-    return Counter(dict(db.query(_COUNT.format(links=_links(db)), (longest or 0,))))
+    return Counter(dict(db.query(_COUNT.format(links=shown_links(db)), (longest or 0,))))
 
 
 def read_causes(queries: RunQueries, workflow: str, visible: Visible) -> dict[Date, Cause]:
@@ -185,7 +185,7 @@ def read_downstream(db: Database, workflow: str) -> set[str]:
     partitioned datasets between them, as links name them."""
     used = "(used = ?1 OR used > ?2 AND used < ?3)"
     sql = " UNION ".join(
-        f"SELECT name FROM {_links(db)} WHERE {used} AND last {op} first" for op in "=>"
+        f"SELECT name FROM {shown_links(db)} WHERE {used} AND last {op} first" for op in "=>"
     )
     found, todo = {workflow}, [workflow]
     while todo:
@@ -224,7 +224,8 @@ def find_repair_starts(queries: RunQueries, dataset: str, visible: Visible) -> l
     """Returns the workflows whose repairs, with their dependents, cover all outdated readers of a
     dataset's partitions. If it has several, one of its writers stands for them all."""
     db = queries.database
-    sql = f"SELECT DISTINCT schedule FROM {_links(db)} WHERE stale > 0 AND +used > ? AND +used < ?"
+    links = shown_links(db)
+    sql = f"SELECT DISTINCT schedule FROM {links} WHERE stale > 0 AND +used > ? AND +used < ?"
     rows = db.query(sql, name_range(PARTITIONS + dataset)[1:])
     readers = sorted(filter(visible.has, {workflow_of(schedule) for (schedule,) in rows}))
     if len(readers) > 1:
@@ -251,7 +252,7 @@ def count_outdated_by(queries: RunQueries, backfill: str, visible: Visible) -> i
         ticks = db.query("SELECT tick FROM backfill_tick WHERE backfill = ?", (backfill,))
         stale = set(db.query(f"{_select(db)} WHERE stale > 0 AND stale > ?", (began,)))
         rows += stale.intersection(read_partition_users(db, workflow, [x for (x,) in ticks]))
-    dates = find_outdated(list(map(Link._make, rows)), partial(_links_to, db)).dates()
+    dates = find_outdated(list(map(Link._make, rows)), partial(links_to, db)).dates()
     if selected == "outdated":
         listed = db.query("SELECT tick FROM backfill_dependent WHERE backfill = ?", (backfill,))
         dates |= read_outdated(queries).dates() & {(own, tick) for (tick,) in listed}

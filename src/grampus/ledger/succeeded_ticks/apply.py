@@ -74,7 +74,7 @@ class RunTick(NamedTuple):
     backfill: str
 
 
-#: Updates a backfill after an event of one of its runs.
+#: Is called when a run with a date has begun or ended.
 Follow = Callable[[RunTransaction, RunSubmitted | RunFinished | RunRetried, RunTick], None]
 
 
@@ -101,8 +101,7 @@ def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> No
         elif isinstance(event, RunSubmitted):
             if event.tick is not None and event.trial is UNSET and _counts(tx, event):
                 run, of_run = event.run, _keep_tick(tx, event, event.tick)
-                if of_run.backfill:
-                    follow(tx, event, of_run)
+                follow(tx, event, of_run)
         elif isinstance(event, RunDeleted):
             tx.db.execute("DELETE FROM run_tick WHERE run = ?", (event.run,))
         elif isinstance(event, WorkflowDeleted) and not is_hidden(tx, event.workflow):
@@ -188,8 +187,7 @@ def _on_change(
             _write(tx, event.at, name, of_run.tick, event.run, follows=False)
         if not _lacks_other_schedules(tx, of_run):
             _record(tx, event, of_run.workflow, of_run)
-    if of_run.backfill:
-        follow(tx, event, of_run)
+    follow(tx, event, of_run)
 
 
 def _graph_of(tx: RunTransaction, run: str) -> Graph:

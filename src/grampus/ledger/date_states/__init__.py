@@ -1,0 +1,1 @@
+"""Gives each date one state: running, waiting, failed, missing, outdated or done."""

@@ -1,0 +1,189 @@
+"""Rule 7 of data: a date has one state. Its newest run decides, and it is done only if all that it
+has used is done.
+
+This starts from the few dates that haven't succeeded or have a stale link, and follows their users.
+So a healthy cluster answers with a few searches.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import Literal, NamedTuple
+
+from grampus.domain.datasets.date_names import NamedUse
+from grampus.domain.datasets.selector_index import SelectorIndex
+from grampus.domain.run import TaskState
+from grampus.domain.schedules.outdated import Date, Link, Outdated
+from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.ledger.date_states.declared import Declarations, Declared
+from grampus.ledger.date_states.due import Due, DueDates
+from grampus.ledger.date_states.users import DateUsers, User, named_parts
+from grampus.ledger.links.queries import read_outdated
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.succeeded_ticks.tick_links import names_of
+
+State = Literal["running", "waiting", "failed", "missing", "outdated", "done"]
+
+_NO_END = 2**62
+_IS_BUSY = """
+SELECT 1 FROM run r CROSS JOIN task_run t ON t.run = r.id
+WHERE r.id = ? AND r.state != 'QUEUED' AND t.state IN ('READY', 'RUNNING', 'RETRYING') LIMIT 1
+"""
+
+
+class DateState(NamedTuple):
+    """A date that isn't done."""
+
+    state: State
+    #: True if it stays unfinished until somebody runs it. Otherwise it is on its way, or only its
+    #: inputs are unfinished.
+    needs_run: bool
+    #: The unfinished dates that it has used, or is going to use.
+    waits_for: tuple[Date, ...] = ()
+    #: None if its newest run has succeeded.
+    due: Due | None = None
+    #: What it has used and has changed since.
+    stale: Sequence[Link] = ()
+
+    @property
+    def is_on_its_way(self) -> bool:
+        """True if it has an active run, or is going to get one."""
+        return self.due is not None and self.due.kind in ("active", "asked")
+
+
+class DateStates(NamedTuple):
+    #: Only the dates that aren't done, by schedule and tick.
+    dates: dict[Date, DateState]
+    outdated: Outdated
+
+    def of(self, schedule: str, first: int = -_NO_END, last: int = _NO_END) -> dict[int, DateState]:
+        """Returns those of one schedule. A run by hand counts for every schedule."""
+        found: dict[int, DateState] = {}
+        for (name, tick), state in self.dates.items():
+            if first <= tick <= last and name in (schedule, workflow_of(schedule)):
+                found[tick] = state
+        return found
+
+
+def read_states(
+    queries: RunQueries, now: int, declarations: Declarations | None = None
+) -> DateStates:
+    with queries.database.transaction():
+        return _Search(queries, now, declarations or Declarations()).states()
+
+
+class _Search:
+    def __init__(self, queries: RunQueries, now: int, declarations: Declarations) -> None:
+        self._queries, self._db, self._declarations = queries, queries.database, declarations
+        declarations.refresh(queries)
+        self._due = DueDates(queries, now).of_all()
+        self._outdated = read_outdated(queries)
+        self._users = DateUsers(queries)
+        #: Each unfinished date, with the unfinished dates that it uses.
+        self._inputs: dict[Date, set[Date]] = {}
+        #: The unfinished dates of each workflow or awaited task.
+        self._unfinished = defaultdict[str, set[Date]](set)
+        #: The unfinished dates that write each dataset, and those whose partitions nobody knows.
+        self._writers = defaultdict[str, SelectorIndex[Date]](SelectorIndex)
+        self._vague_writers = defaultdict[str, list[Date]](list)
+
+    def states(self) -> DateStates:
+        stale = defaultdict[Date, list[Link]](list)
+        for link in self._outdated.stale:
+            stale[link.schedule, link.tick].append(link)
+        starts = [User(link.name, date) for date, links in stale.items() for link in links]
+        starts += [User(name, date) for date in self._due for name in self._names_in_doubt(date)]
+        self._spread(starts)
+        by_tick = {name: sorted(x, key=_tick_of) for name, x in self._unfinished.items()}
+        for date in self._due:
+            self._inputs[date].update(self._declared_inputs(date, by_tick))
+        outdated, dates = self._outdated.dates(), {}
+        for date in sorted(self._inputs):
+            inputs, due = tuple(sorted(self._inputs[date] - {date})), self._due.get(date)
+            if due is None:
+                state: State = "outdated" if date in outdated else "waiting"
+                dates[date] = DateState(state, date in stale, inputs, None, stale.get(date, ()))
+            else:
+                needs_run = due.kind not in ("active", "asked")
+                state = self._state_of(due, inputs)
+                dates[date] = DateState(state, needs_run, inputs, due, stale.get(date, ()))
+        return DateStates(dates, self._outdated)
+
+    def _state_of(self, due: Due, inputs: Sequence[Date]) -> State:
+        if due.kind == "active":
+            return "running" if self._db.one(_IS_BUSY, (due.run,)) else "waiting"
+        if due.kind == "asked" or (due.kind == "follows" and inputs):
+            return "waiting"
+        return "failed" if due.kind == "failed" else "missing"
+
+    def _declared(self, date: Date) -> Declared:
+        due = self._due.get(date)
+        return self._declarations.of(self._queries, date, due.run if due else "")
+
+    def _names_in_doubt(self, date: Date) -> Iterator[str]:
+        """Yields a due date's workflow, and the awaited tasks that haven't succeeded in its run."""
+        workflow, *tasks = names_of(self._db, workflow_of(date[0]))
+        yield workflow
+        run = self._due[date].run
+        inputs = self._queries.run_inputs(run) if run and tasks else None
+        graph = inputs and self._queries.graph(inputs[0], inputs[1])
+        for name in tasks:
+            index = graph.index.get(name.partition("/")[2]) if graph else None
+            if index is None or self._queries.task_state(run, index) != TaskState.SUCCEEDED:
+                yield name
+
+    def _spread(self, todo: list[User]) -> None:
+        """Marks these as unfinished, and all that have used them."""
+        followed = set[Date]()
+        while todo:
+            name, date = todo.pop()
+            if date in self._unfinished[name]:
+                continue
+            self._unfinished[name].add(date)
+            self._inputs.setdefault(date, set())
+            users = self._users.of_success(name, date[1])
+            if date not in followed:
+                followed.add(date)
+                users += self._follow_writes(date)
+            for user in users:
+                if user.date != date:
+                    self._inputs.setdefault(user.date, set()).add(date)
+                    todo.append(user)
+
+    def _follow_writes(self, date: Date) -> Iterator[User]:
+        parts = self._users.written(date)
+        if date in self._due or (not parts and self._users.writes_partitions(date)):
+            uses = self._declared(date).uses
+            parts += named_parts(uses)
+            for dataset in {use.dataset for use in uses if use.is_write and use.is_vague}:
+                self._vague_writers[dataset].append(date)
+        decided = self._users.still_decided(date, parts)
+        for dataset, selector in decided:
+            self._writers[dataset].add(selector, date)
+        return self._users.of_parts(date, decided)
+
+    def _declared_inputs(self, date: Date, by_tick: dict[str, list[Date]]) -> Iterator[Date]:
+        """Yields the unfinished dates that a new run of this one would use."""
+        declared = self._declared(date)
+        for name, first, last in declared.needs:
+            dates = by_tick.get(name, [])
+            begin = bisect_left(dates, first, key=_tick_of)
+            yield from dates[begin : bisect_right(dates, last, key=_tick_of)]
+        for use in declared.uses:
+            if not (use.is_latest or use.replaces):
+                yield from self._writers_of(use, date[1])
+
+    def _writers_of(self, use: NamedUse, tick: int) -> Iterator[Date]:
+        """A writer builds on earlier dates. So does a reader whose names aren't known."""
+        named = (x for each in use.selectors for x in self._writers[use.dataset].overlapping(each))
+        if use.is_write:
+            yield from (date for date in named if date[1] < tick and not use.is_vague)
+        else:
+            yield from (date for date in named if date[1] <= tick or not use.is_vague)
+            yield from (date for date in self._vague_writers[use.dataset] if date[1] == tick)
+
+
+def _tick_of(date: Date) -> int:
+    return date[1]
