@@ -643,6 +643,12 @@ CREATE TABLE newest_date (
     has_failed INTEGER NOT NULL, success_date INTEGER NOT NULL, success_seq INTEGER NOT NULL
 ) STRICT, WITHOUT ROWID;
 
+CREATE TABLE no_data (
+    name TEXT NOT NULL, schedule TEXT NOT NULL, tick INTEGER NOT NULL, writer TEXT NOT NULL,
+    task TEXT NOT NULL,
+    PRIMARY KEY (name, schedule, tick, writer)
+) STRICT, WITHOUT ROWID;
+
 CREATE TABLE node_token (number INTEGER PRIMARY KEY, revision INTEGER NOT NULL, at INTEGER NOT NULL);
 
 CREATE TABLE note (

@@ -10,6 +10,7 @@ from grampus.ledger.runs.gate import run_limit
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.gate import active_runs
 from grampus.ledger.runs.queries.lending import find_lenders, lending_to
+from grampus.ledger.runs.queries.waiting_runs import count_waiting
 from grampus.storage.sqlite import Database
 
 
@@ -26,7 +27,9 @@ def why_waits(
 
     A backfill starts no run while any other run is queued. So planned ticks and runs of users come
     first, however long the backfill is. But runs that wait for earlier ticks lend it their places,
-    and then queued runs of later ticks do not come first."""
+    and then queued runs of later ticks do not come first. Runs that only wait for the dates that
+    write their partitions have no place at all."""
+    open -= count_waiting(db, backfill) if open >= max_parallel else 0
     lending = lending_to(find_lenders(db, find_graph, workflow), tick)
     own = "SELECT 1 FROM origin WHERE run = ? AND owner = ?"
     if open - sum(db.one(own, (run, backfill)) is not None for run in lending) >= max_parallel:

@@ -18,7 +18,7 @@ _COLUMNS = (
     ("period_run", "name"), ("accepted_time", "workflow"),
     ("newest_date", "workflow"), ("failing", "workflow"), ("last_success", "workflow"),
 )  # fmt: skip
-_DATES_COLUMNS = (("open_date", "schedule"),)
+_DATES_COLUMNS = (("open_date", "schedule"), ("no_data", "schedule"))
 _WINDOW_COLUMNS = (("tick_window", "schedule"), ("run_coverage", "schedule"))
 
 

@@ -206,7 +206,7 @@ def _text(
             if isinstance(task.action, Approve) and task.when is None:
                 return f"{event.task} prepares its question"
             if event.work == "wait":
-                return f"{event.task} waits {describe_wait(task)}"
+                return f"{event.task} waits {describe_wait(task) or event.because}"
             if task.when is None and partition_templates(task):
                 return f"{event.task} goes on as soon as its partitions are named"
             if task.when is None:

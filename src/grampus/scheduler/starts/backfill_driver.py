@@ -12,6 +12,7 @@ from grampus.clock import Clock
 from grampus.ledger.backfills.events import BackfillChanged
 from grampus.ledger.backfills.queries import running_backfills
 from grampus.ledger.proposer import Proposer
+from grampus.ledger.runs.events import TaskWork
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.scheduler.proposing import propose_as_leader
 from grampus.scheduler.starts.backfill_planner import BackfillPlanner
@@ -21,6 +22,10 @@ from grampus.scheduler.wake_signal import WakeSignal
 INTERVAL_S, IDLE_S = 1.0, 60.0
 #: Pause before the next proposal when the log accepts nothing, in seconds.
 BUSY_RETRY_S = 0.5
+
+
+def _may_free_place(event: object) -> bool:
+    return isinstance(event, TaskWork) and event.work == "wait"
 
 
 class BackfillDriver:
@@ -34,7 +39,7 @@ class BackfillDriver:
         self._wake = WakeSignal()
 
     def on_commit(self, index: int, events: Sequence[object]) -> None:
-        if any(isinstance(event, BackfillChanged) for event in events):
+        if any(isinstance(event, BackfillChanged) or _may_free_place(event) for event in events):
             self._wake.set()
 
     def stop(self) -> None:

@@ -21,6 +21,7 @@ from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.queries.work.waits import OpenWait, read_waits
 from grampus.scheduler.core.starts.awaited import WaitKey
 from grampus.scheduler.starts.tick_calendar import has_time_zone
+from grampus.scheduler.work.date_waits import DateWaits
 
 #: Reason of a wait that continues, because this machine cannot compute whether it is over.
 UNKNOWN_TIME_ZONE = "for a leader that knows the time zone: update tzdata on the servers"
@@ -38,6 +39,8 @@ class Looked(NamedTuple):
     run: str
     #: What it has used, or is waiting for. Propose it before the decision.
     link: LinkWait | None = None
+    #: Further names for `AwaitedTicks.watch`.
+    others: tuple[str, ...] = ()
 
 
 def look_at_workflows(queries: RunQueries, keys: Sequence[WaitKey], now: int) -> list[Looked]:
@@ -48,7 +51,20 @@ def look_at_workflows(queries: RunQueries, keys: Sequence[WaitKey], now: int) ->
         def outdated(need: Need) -> int | None:
             return first_outdated(search(), need) if has_links(queries.database, need) else None
 
-        return [_look(queries, wait, now, outdated) for wait in read_waits(queries, keys)]
+        dates = DateWaits(queries, now)
+        return [
+            _look_at_dates(dates, wait)
+            if wait.is_for_dates
+            else _look(queries, wait, now, outdated)
+            for wait in read_waits(queries, keys)
+        ]
+
+
+def _look_at_dates(dates: DateWaits, wait: OpenWait) -> Looked:
+    outcome, reason, due, watched = dates.look(wait)
+    decision = WaitDecision(wait.run, wait.index, wait.opened, outcome, reason, due)
+    is_new = outcome != "later" or (wait.due, wait.reason) != (due, reason)
+    return Looked(decision, is_new, "", "", others=watched)
 
 
 def _look(queries: RunQueries, wait: OpenWait, now: int, outdated: _FirstOutdated) -> Looked:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Coroutine
 from typing import Any, TypeVar
 
 from grampus.errors import GrampusError
+from grampus.ledger.runs.flow_commands import DecideWaits
 
 #: How long the other work waits for a piece of work, in seconds.
 PATIENCE_S = 0.5
@@ -21,6 +22,13 @@ WAITING = "it waits until outputs for other tasks were read"
 #: Run, index of the task or element, and revision of the event that opened the work.
 WorkKey = tuple[str, int, int]
 T = TypeVar("T")
+
+
+class MustWait(Exception):
+    """A reader has to wait for dates. The command begins that wait, in place of a decision."""
+
+    def __init__(self, command: DecideWaits) -> None:
+        self.command = command
 
 
 class StillUnderWay(GrampusError):

@@ -1,5 +1,5 @@
 """Ends the waits that need no attempt on a worker: waits until a time, waits for other
-workflows, and approvals that expire. It runs on the leader."""
+workflows or their data, and approvals that expire. It runs on the leader."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class WaitDriver:
 
     async def run(self, epoch: int) -> None:
         """Runs until it is cancelled or stopped. Raises LeadershipLost."""
-        all_again_at = 0
+        all_again_at = timer_at = 0
         while not self._changed.stopped:
             self._changed.clear()
             now, left = self._clock.now(), MAX_SLEEP_S
@@ -68,6 +68,9 @@ class WaitDriver:
                 # The first time, this covers the events before this leadership.
                 self._awaited.look_again(await self._reads.query_with_retries(waits_for_workflows))
                 all_again_at = self._clock.ticks() + ALL_AGAIN_MS
+            if self._clock.ticks() >= timer_at:
+                self._awaited.on_timer()
+                timer_at = self._clock.ticks() + round(MAX_SLEEP_S * 1000)
             times = await self._reads.query_with_retries(wait_times, now, MAX_WAITS)
             is_due = bool(times.due) or self._awaited.has_changed()
             if is_due:
@@ -85,9 +88,9 @@ class WaitDriver:
     ) -> None:
         """Checks the waits in `due`, and those for workflows with new events, and proposes the
         decisions. While the clock is not trusted, only those that do not depend on it."""
-        decisions = [look(wait, now) for wait in due if is_trusted and wait.wait.after is None]
+        decisions = [look(wait, now) for wait in due if is_trusted and not wait.is_for_workflows]
         again = self._awaited.begin_look(MAX_WAITS)
-        keys = [(wait.run, wait.index, wait.opened) for wait in due if wait.wait.after is not None]
+        keys = [(wait.run, wait.index, wait.opened) for wait in due if wait.is_for_workflows]
         keys, held = list(dict.fromkeys([*keys, *again])), list[WaitKey]()
         links = list[LinkWait]()
         for found in await self._reads.query_with_retries(look_at_workflows, keys, now):
@@ -98,7 +101,7 @@ class WaitDriver:
             elif found.is_new:
                 decisions.append(decision)
                 links += filter(None, [found.link])
-            self._awaited.watch(key, found.workflow, found.run)
+            self._awaited.watch(key, found.workflow, found.run, *found.others)
         self._awaited.end_look()
         # They are not watched, and are no longer due if the clock is set back.
         self._awaited.look_again(held)

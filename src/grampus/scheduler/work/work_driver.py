@@ -52,6 +52,7 @@ from grampus.scheduler.work.background_work import (
     READING,
     WAITING,
     BackgroundWork,
+    MustWait,
     StillUnderWay,
     WorkKey,
 )
@@ -217,6 +218,10 @@ class WorkDriver:
                 self._delays.pop(key, None)
             except Stopped:
                 raise
+            except MustWait as wait:
+                commands.append(wait.command)
+                self._delays.pop(key, None)
+                self._background.drop({key})
             except StillUnderWay as error:
                 self._delays.setdefault(key, str(error))
                 self._try_later(key)
@@ -280,8 +285,8 @@ class WorkDriver:
         return [structs.replace(command, at=self._clock.now()) for command in commands]
 
     async def _decision(self, epoch: int, work: OpenWork) -> Decision:
-        """Decides whether and how a task continues. Raises EvaluationFailed, or another error if an
-        input cannot be read now."""
+        """Decides whether and how a task continues. Raises MustWait, EvaluationFailed, or another
+        error if an input cannot be read now."""
         key, task = (work.run, work.index, work.opened), work.task
         is_element = work.item is not None
         starts = task.action if isinstance(task.action, StartWorkflow) else None
@@ -377,7 +382,7 @@ class WorkDriver:
         if reason := await refuse_reads(self._evaluator, work.dated_reads, self._read_refusals):
             return Condition("fail", reason)
         named = await store_partitions(
-            self._evaluator, self._proposer, self._clock, epoch, work, scope
+            self._evaluator, self._proposer, self._reads, self._clock, epoch, work, scope
         )
         await self._warn(work, named)
         return named

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from grampus.domain.datasets.formats import NEWEST_FORMAT
 from grampus.domain.datasets.joining import describe_joining
+from grampus.domain.datasets.no_data import empty_key
 from grampus.domain.datasets.options import DatasetUse, uses_of
 from grampus.domain.datasets.partition_names import depth_of, is_pattern
 from grampus.domain.datasets.records import describe_no_records, is_records, owner_of
@@ -115,7 +116,9 @@ def read_datasets(
             if read_recording(queries, owner_of(name)) is None:
                 return (), describe_no_records(name)
             key = VersionKey(name, "", 0)
-        if key is None and use.allows_missing:
+        is_partial = use.partitions and not use.is_write
+        empty = read_selectors(db, run, index, empty_key(use.key)) if is_partial else ()
+        if key is None and (use.allows_missing or empty):
             key = VersionKey(name, "", 0)
         if key is None or (key.version and content is None):
             return (), _describe_unknown(name, may_be_optional=key is None)
@@ -141,7 +144,7 @@ def read_datasets(
             stored = read(db, run, graph, index, name, is_write=use.is_write)
             find_near = partial(read_names_near, db, key)
             if isinstance(
-                selected := with_partitions(given, use, stored, new_blobs, find_near), str
+                selected := with_partitions(given, use, stored, new_blobs, find_near, empty), str
             ):
                 return (), selected
             given = selected

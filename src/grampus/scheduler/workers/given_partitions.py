@@ -21,17 +21,20 @@ def with_partitions(
     stored: list[StoredPartition] | None,
     new_blobs: dict[str, bytes],
     find_near: Callable[[Sequence[str]], list[str]],
+    empty: Sequence[str] = (),
 ) -> GivenDataset | str:
     """Returns why the attempt has to fail instead, if so. `given` has its selectors and depth, and
-    `stored` is None unless its version is partitioned. `find_near` is `read_names_near` for it."""
+    `stored` is None unless its version is partitioned. `find_near` is `read_names_near` for it.
+    `empty` has the selectors that match nothing because their writers had no data."""
     if stored is None and given.version:  # The worker selects a reader's folders.
         return describe_unpartitioned(use.dataset) if use.is_write else given
-    if stored is None and not (use.is_write or use.allows_missing):
+    if stored is None and not (use.is_write or use.allows_missing or empty):
         return given
     if why := _why_wrong_depth(given, use):
         return why
     if not use.is_write and not use.allows_missing:
-        if missing := select(given.selectors, [each.name for each in stored or ()])[1]:
+        absent = select(given.selectors, [each.name for each in stored or ()])[1]
+        if missing := [each for each in absent if each not in empty]:
             return describe_missing(use.dataset, missing, find_near(missing[:1]))
     listed = encode_list([each.partition for each in stored or ()], new_blobs)
     return replace(given, content=None, partitions=listed)

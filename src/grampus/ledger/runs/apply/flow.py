@@ -14,7 +14,9 @@ from functools import cached_property
 
 from grampus.domain.flow.rules import FINAL, TaskEnd, waits_for_leader
 from grampus.domain.run import RunState, TaskState
+from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.airflow import AirflowJudge, Ruling
+from grampus.ledger.runs.apply.datasets.no_data import record_no_data
 from grampus.ledger.runs.apply.datasets.skips import leave_bases
 from grampus.ledger.runs.apply.mapped_groups import MappedGroups
 from grampus.ledger.runs.apply.maps import CANCELLED, STOPPED, begin_map, halt_map, running_maps
@@ -92,6 +94,10 @@ class Flow:
         if self._graph.has_datasets or self._graph.starts:
             passed = [i for i, _, after in ended if not self._graph.rules.breaks(i, after)]
             leave_bases(tx, run, self._graph, passed)
+            if tx.version >= DATES_VERSION:
+                # Without a mark, a task is skipped because its run stops.
+                well = TaskState.SUCCEEDED, *([TaskState.SKIPPED] if mark else [])
+                record_no_data(tx, run, self._graph, [(i, x) for i, _, x in ended if x in well])
         for index, _, after in ended:
             self._waits[index] = None
             self._ends.pop(index, None)

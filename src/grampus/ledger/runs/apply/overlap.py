@@ -14,6 +14,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.former_names import names_with_runs, with_workflow
 from grampus.ledger.runs.gate import ALONE_IN_SCHEDULE, ALONE_IN_WORKFLOW
 from grampus.ledger.runs.queries.gate import NOT_BACKFILLED, OF_SCHEDULE, count_backfill_runs
+from grampus.ledger.runs.queries.waiting_runs import IS_WAITING
 
 #: SQL condition for runs that are not trials.
 PUBLISHED = (
@@ -55,8 +56,10 @@ class Overlapping(NamedTuple):
         return None
 
     def select(self, tx: RunTransaction, states: Sequence[RunState], limit: int) -> list[str]:
-        """Returns the ids of runs in one of these states, the oldest first."""
+        """Returns the ids of runs in one of these states, the oldest first. Those that only wait
+        for dates overlap with nothing."""
         condition = f"state IN ({', '.join('?' * len(states))}) AND {self.condition}"
+        condition += f" AND NOT {IS_WAITING}"
         if is_named(self.schedule):
             condition += f" AND {OF_SCHEDULE}"
         sql, rows = (

@@ -49,8 +49,9 @@ from grampus.ledger.runs.events import RunFinished, RunPaused, RunStarted
 from grampus.ledger.runs.former_names import find_heir
 from grampus.ledger.runs.gate import ALONE_IN_SCHEDULE, ALONE_IN_WORKFLOW, run_limit
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.queries.gate import active_runs, schedule_of_alone
+from grampus.ledger.runs.queries.gate import HAS_PLACE, active_runs, schedule_of_alone
 from grampus.ledger.runs.queries.lending import find_lenders, lending_to
+from grampus.ledger.runs.queries.waiting_runs import find_waiting
 from grampus.ledger.runs.transitions import run_step
 
 #: Maximum length in characters of the reason why a sub-run has failed.
@@ -208,8 +209,17 @@ def finish_run_if_done(tx: RunTransaction, at: int, row: RunRow) -> None:
     if _end_if_done(tx, at, row):
         heir = find_heir(tx.db, row.workflow)
         start_queued_runs(tx, at, heir or row.workflow, f"run {row.id} is over")
-    elif row.ruled and tx.graph(row.workflow, row.version).decided:
+    elif row.ruled and (graph := tx.graph(row.workflow, row.version)).decided:
         start_awaited_runs(tx, at, row.workflow)
+        if graph.has_datasets or graph.starts:
+            give_up_places(tx, at, row.id)
+
+
+def give_up_places(tx: RunTransaction, at: int, run: str) -> None:
+    """Starts queued runs if a run, and perhaps its parents, now only wait for dates."""
+    for waiting, workflow in find_waiting(tx.db, run):
+        heir = find_heir(tx.db, workflow)
+        start_queued_runs(tx, at, heir or workflow, f"run {waiting} waits for its data")
 
 
 def _end_if_done(tx: RunTransaction, at: int, row: RunRow) -> bool:
@@ -366,8 +376,8 @@ def _warn_of_foreign_pickle(tx: RunTransaction, child: RunRow, owner: str, index
 #: (`gate.ALONE_IN_SCHEDULE`).
 _SCHEDULE_IS_FREE = (
     " AND (alone != 2 OR (SELECT o.schedule FROM origin o WHERE o.run = run.id) NOT IN"
-    " (SELECT p.schedule FROM run r JOIN origin p ON p.run = r.id WHERE r.workflow = ?"
-    " AND p.owner = '' AND r.state IN ('RUNNING', 'PAUSED', 'CANCELLING')))"
+    " (SELECT p.schedule FROM run JOIN origin p ON p.run = run.id WHERE run.workflow = ?"
+    f" AND p.owner = '' AND {HAS_PLACE}))"
 )
 _ANY_QUEUED = "SELECT 1 FROM run WHERE workflow = ? AND state = 'QUEUED' LIMIT 1"
 

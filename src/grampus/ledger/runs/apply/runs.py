@@ -49,6 +49,7 @@ from grampus.ledger.runs.events import RunCancelling, RunDeleted, RunSubmitted
 from grampus.ledger.runs.flow_commands import EndCleanup
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.gate import NOT_BACKFILLED
+from grampus.ledger.runs.queries.waiting_runs import IS_WAITING
 
 
 class Part(NamedTuple):
@@ -216,7 +217,7 @@ def cancel_oldest(tx: RunTransaction, at: int, workflow: str, newer: str) -> Non
     already. Used for the overlap policy `cancel_old`."""
     oldest = tx.db.value(
         "SELECT id FROM run WHERE workflow = ? AND state IN ('RUNNING', 'PAUSED')"
-        f" AND {NOT_BACKFILLED} ORDER BY seq LIMIT 1",
+        f" AND {NOT_BACKFILLED} AND NOT {IS_WAITING} ORDER BY seq LIMIT 1",
         (workflow,),
     )
     if oldest is not None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
+from grampus.ledger.runs.former_names import with_workflow, workflow_of_run
 from grampus.storage.sqlite import Database
 
 #: SQL condition: the row `w` of `dataset_write` is for a planned date, even if its run is gone.
@@ -26,6 +27,15 @@ Start = Literal["by hand", "by an event", "by another run", "without a date"]
 
 def has_date(db: Database, run: str) -> bool:
     return db.one("SELECT 1 FROM run_tick WHERE run = ?", (run,)) is not None
+
+
+def read_date(db: Database, run: str) -> tuple[str, int] | None:
+    """Returns the schedule and the tick of a run with a date, under its workflow's present name."""
+    row = db.one("SELECT schedule, tick FROM run_tick WHERE run = ?", (run,))
+    if row is None:
+        return None
+    workflow = workflow_of_run(db, run)
+    return with_workflow(row[0], workflow) or workflow, row[1]
 
 
 def how_started(db: Database, run: str) -> Start:

@@ -7,6 +7,7 @@ from grampus.domain.run import RunState
 from grampus.ledger.runs.former_names import names_with_runs, with_workflow
 from grampus.ledger.runs.gate import ALONE_IN_SCHEDULE, Gate, run_limit
 from grampus.ledger.runs.graph_cache import GraphCache
+from grampus.ledger.runs.queries.waiting_runs import IS_WAITING
 from grampus.storage.sqlite import Database
 
 #: SQL condition for runs of backfills, and for those that tasks of such runs have started.
@@ -18,6 +19,8 @@ _BACKFILLED = (
 NOT_BACKFILLED = f"NOT {_BACKFILLED}"
 #: SQL condition for runs of one of several schedules, with its full name as parameter.
 OF_SCHEDULE = "EXISTS (SELECT 1 FROM origin o WHERE o.run = run.id AND o.schedule = ?)"
+#: SQL condition for the runs that count as active.
+HAS_PLACE = f"state IN ('RUNNING', 'PAUSED', 'CANCELLING') AND NOT {IS_WAITING}"
 
 
 def read_gate(db: Database, graphs: GraphCache, workflow: str, schedule: str = "") -> Gate:
@@ -46,7 +49,7 @@ def find_active(
 ) -> list[tuple[str, RunState]]:
     """Returns id and state of active runs of a workflow, or of one of its schedules, the oldest
     first. With `alone`, excludes runs that do not delay a run that starts alone."""
-    conditions = ["state IN ('RUNNING', 'PAUSED', 'CANCELLING')"]
+    conditions = [HAS_PLACE]
     if alone:
         conditions.append(NOT_BACKFILLED)
     if schedule:
@@ -63,11 +66,9 @@ def find_active(
 
 
 def active_runs(db: Database, workflow: str) -> int:
-    """Returns how many runs of the workflow have started and are not finished."""
-    sql = (
-        "SELECT count(*) FROM run WHERE workflow = ?"
-        " AND state IN ('RUNNING', 'PAUSED', 'CANCELLING')"
-    )
+    """Returns how many runs of the workflow have started and are not finished, without those that
+    only wait for dates."""
+    sql = f"SELECT count(*) FROM run WHERE workflow = ? AND {HAS_PLACE}"
     return sum(db.value(sql, (name,)) for name in names_with_runs(db, workflow))
 
 
@@ -76,8 +77,7 @@ def count_backfill_runs(db: Database, workflow: str) -> int:
     if db.one("SELECT 1 FROM backfill WHERE open > 0 LIMIT 1") is None:
         return 0
     count: int = db.value(
-        "SELECT count(*) FROM run WHERE workflow = ?"
-        f" AND state IN ('RUNNING', 'PAUSED', 'CANCELLING') AND {_BACKFILLED}",
+        f"SELECT count(*) FROM run WHERE workflow = ? AND {HAS_PLACE} AND {_BACKFILLED}",
         (workflow,),
     )
     return count

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from grampus.domain.workflow import Wait
 from grampus.ledger.runs.gate import run_limit
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.queries.gate import HAS_PLACE
 from grampus.storage.sqlite import Database
 
 FindGraph = Callable[[str, int], Graph | None]
@@ -60,8 +61,7 @@ def find_borrower(db: Database, find_graph: FindGraph, workflow: str, run: str) 
         return None
     rows = db.query(
         "SELECT id, alone AND tick < ? AND started > (SELECT started FROM run WHERE id = ?)"
-        " FROM run WHERE workflow = ? AND state IN ('RUNNING', 'PAUSED', 'CANCELLING')"
-        " ORDER BY seq",
+        f" FROM run WHERE workflow = ? AND {HAS_PLACE} ORDER BY seq",
         (lenders[run], run, workflow),
     )
     busy: dict[str, int] = {other: is_alone for other, is_alone in rows if other not in lenders}

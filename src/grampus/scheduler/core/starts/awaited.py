@@ -11,6 +11,8 @@ from grampus.ledger.runs.events import (
     RunRetried,
     RunStarted,
     RunSubmitted,
+    TaskFinished,
+    TaskWork,
     TickDone,
     WorkflowApplied,
     WorkflowDeleted,
@@ -19,6 +21,13 @@ from grampus.ledger.succeeded_ticks.events import DataWritten
 
 #: Run, index of the task, and revision of the event that began the wait.
 WaitKey = tuple[str, int, int]
+#: To watch this name is to be checked every few seconds. It is for changes that have no event.
+NOW_AND_THEN = "now and then"
+
+
+def tasks_of(run: str) -> str:
+    """Returns the name to watch for any progress within a run."""
+    return f"tasks of {run}"
 
 
 class AwaitedTicks:
@@ -39,6 +48,9 @@ class AwaitedTicks:
         """Makes `begin_look` return these waits."""
         self._changed.update(dict.fromkeys(keys))
 
+    def on_timer(self) -> None:
+        self._take(NOW_AND_THEN)
+
     def has_changed(self) -> bool:
         """Returns True if a wait has to be checked again."""
         return bool(self._changed)
@@ -51,9 +63,9 @@ class AwaitedTicks:
             del self._changed[key]
         return keys
 
-    def watch(self, key: WaitKey, workflow: str, run: str) -> None:
+    def watch(self, key: WaitKey, *names: str) -> None:
         """Stores a wait for a workflow, and for one of its runs if that has begun."""
-        for name in filter(None, (workflow, run)):
+        for name in filter(None, names):
             if self._recent is not None and name in self._recent:
                 self._changed[key] = None
             else:
@@ -79,6 +91,9 @@ class AwaitedTicks:
                     self._take(event.workflow)
                 case RunStarted() | RunFinished():
                     self._take(event.run)
+                    self._take(tasks_of(event.run))
+                case TaskFinished() | TaskWork():
+                    self._take(tasks_of(event.run))
         return bool(self._changed)
 
     def _take(self, name: str) -> None:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from grampus.domain.datasets.damage import advise, find_damage
 from grampus.domain.datasets.expiry import describe_early_expiry
 from grampus.domain.datasets.formats import WORKER_TOO_OLD
+from grampus.domain.datasets.no_data import empty_key
 from grampus.domain.datasets.options import in_full
 from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
@@ -111,7 +112,8 @@ def give_versions(
             continue
         db.execute(f"DELETE FROM dataset_use WHERE {_CURRENT}", (run, reader, name))
         key = _select(tx, run, graph, reader, latest_key(db, name, line))
-        if key.version or in_full(task.reads[name]).allow_missing:
+        may_begin = key.version or in_full(task.reads[name]).allow_missing
+        if may_begin or read_selectors(db, run, index, empty_key(name)):
             _record_use(tx, run, reader, key, (round, at, 0, 0, 0))
             if has_earlier_rules(db, graph.workflow):
                 record_view(tx, run, graph, reader, key)

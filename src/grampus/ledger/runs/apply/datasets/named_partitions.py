@@ -24,9 +24,8 @@ from grampus.ledger.runs.apply.datasets.link_names import (
 )
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.inputs import path_of, read_levels
-from grampus.ledger.runs.dataset_flow.writes import has_date
+from grampus.ledger.runs.dataset_flow.writes import has_date, read_date
 from grampus.ledger.runs.dataset_rows import VersionKey
-from grampus.ledger.runs.former_names import with_workflow, workflow_of_run
 from grampus.ledger.runs.partition_rows import as_json
 from grampus.storage.sqlite import Database
 
@@ -94,13 +93,5 @@ def outdate_naming_dates(tx: RunTransaction, name: str, parts: Collection[str], 
     patterns = {pattern_for(shape, part) for shape in _read_shapes(db, name) for part in parts}
     links = exact_links(name, parts) + sorted(f"{PARTITIONS}{name}/{x}" for x in patterns if x)
     db.execute(_MARK_RUNS, (as_json(links), top))
-    db.execute(_MARK_DATES, (as_json(links), tx.batch.revision, *_date_of(db, top)))
-
-
-def _date_of(db: Database, run: str) -> tuple[str, int]:
-    """Returns the schedule and the tick, as links have them. Both are empty without a date."""
-    row = db.one("SELECT schedule, tick FROM run_tick WHERE run = ?", (run,))
-    if row is None:
-        return "", 0
-    workflow = workflow_of_run(db, run)
-    return with_workflow(row[0], workflow) or workflow, row[1]
+    date = read_date(db, top) or ("", 0)
+    db.execute(_MARK_DATES, (as_json(links), tx.batch.revision, *date))

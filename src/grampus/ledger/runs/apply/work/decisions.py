@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from grampus.domain.datasets.no_data import NO_DATA
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index
 from grampus.domain.flow.rules import waits_for_leader
 from grampus.domain.run import TaskState
 from grampus.domain.workflow import Approve, StartWorkflow
+from grampus.ledger.apply_versions import DATES_VERSION
+from grampus.ledger.runs.apply.datasets.no_data import link_skipped_reader
 from grampus.ledger.runs.apply.flow import BY_RULE, Flow
 from grampus.ledger.runs.apply.maps import begin_map
 from grampus.ledger.runs.apply.progress import end_map, end_task, finish_run_if_done
@@ -86,6 +89,11 @@ def _decide(tx: RunTransaction, at: int, decision: Decision) -> bool:
     if is_element:
         end_task(tx, at, row, graph, (index, TaskState.WAITING, TaskState.FAILED), decision.reason)
         return True
+    lacks_data = decision.outcome == "skip" and decision.reason.startswith(NO_DATA)
+    if lacks_data and tx.version >= DATES_VERSION:
+        if not link_skipped_reader(tx, row.id, graph, index):
+            open_work(tx, at, row.id, task.name, index, "decide", because)
+            return True
     flow = Flow(tx, at, row, graph)
     match decision.outcome:
         case "go" if graph.tasks[index].map is not None:

@@ -11,11 +11,13 @@ from grampus.domain.definition.polling import looking_limit
 from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.run import TaskState
 from grampus.domain.scalars.duration import format_duration
+from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.flow import BY_RULE, Flow
 from grampus.ledger.runs.apply.progress import end_task, finish_run_if_done, start_awaited_runs
 from grampus.ledger.runs.apply.rows.run_rows import read_run, table_of
 from grampus.ledger.runs.apply.rows.work_rows import close_work
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.apply.work.date_waits import decide_date_wait
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.flow_commands import DecideWaits, WaitDecision
 
@@ -34,6 +36,8 @@ def decide_waits(tx: RunTransaction, command: DecideWaits) -> list[bool] | Refus
 
 def _decide(tx: RunTransaction, at: int, decision: WaitDecision) -> bool:
     """Applies a finding. Returns False if the wait has already ended."""
+    if tx.version >= DATES_VERSION and (counts := decide_date_wait(tx, at, decision)) is not None:
+        return counts
     run, index = decision.run, decision.index
     if decision.outcome == "later":
         found = tx.db.one(

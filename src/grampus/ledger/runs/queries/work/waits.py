@@ -15,6 +15,7 @@ from grampus.domain.schedules.window import Window, tick_sources
 from grampus.domain.workflow import Task, Wait, Workflow
 from grampus.ledger.runs.former_names import present_name
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.waiting_runs import TO_READ
 from grampus.ledger.runs.queries.windows import newest_version, read_window
 from grampus.ledger.runs.queries.work.elements import map_item
 
@@ -50,6 +51,15 @@ class OpenWait(Struct, frozen=True):
     item: bytes | None = None
     #: Only for `tick: all`: where the window of the run begins, if it has a beginning.
     start: int | None = None
+
+    @property
+    def is_for_dates(self) -> bool:
+        """True for a reader that waits for the dates that write its partitions."""
+        return self.reason.startswith(TO_READ)
+
+    @property
+    def is_for_workflows(self) -> bool:
+        return self.wait.after is not None or self.is_for_dates
 
 
 class WaitTimes(NamedTuple):
@@ -89,14 +99,14 @@ def read_waits(queries: RunQueries, keys: Sequence[tuple[str, int, int]]) -> lis
 def waits_for_workflows(queries: RunQueries) -> list[tuple[str, int, int]]:
     """Returns run, index and revision of all tasks that wait for other workflows."""
     rows = queries.database.query(
-        "SELECT w.run, w.idx, w.opened, r.workflow, r.version FROM work w"
+        "SELECT w.run, w.idx, w.opened, w.reason, r.workflow, r.version FROM work w"
         " JOIN run r ON r.id = w.run WHERE w.kind = 'wait' ORDER BY w.opened"
     )
     found = []
-    for run, index, opened, workflow, version in rows:
+    for run, index, opened, reason, workflow, version in rows:
         graph = queries.graph(workflow, version)
         action = None if graph is None else graph.task(index).action
-        if isinstance(action, Wait) and action.after is not None:
+        if reason.startswith(TO_READ) or (isinstance(action, Wait) and action.after is not None):
             found.append((run, index, opened))
     return found
 

@@ -1,0 +1,14 @@
+"""The terms of the rule that no data isn't missing data.
+
+A partition is *empty* if it doesn't exist because its writer was skipped.
+"""
+
+from __future__ import annotations
+
+#: How the reason of a task begins that is skipped because it only reads empty partitions.
+NO_DATA = "there is no data in "
+
+
+def empty_key(key: str) -> str:
+    """Returns the key in `Selectors` for those selectors of a read that name empty partitions."""
+    return f"{key}/empty"

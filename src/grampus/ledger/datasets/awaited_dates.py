@@ -1,0 +1,173 @@
+"""Finds the due dates that have yet to create or add to the partitions that a task reads."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import cache
+from typing import NamedTuple
+
+import msgspec
+
+from grampus.domain.datasets.date_names import NamedUse, common_part
+from grampus.domain.datasets.partition_names import is_pattern, with_parents
+from grampus.domain.datasets.partition_states import ABSENT
+from grampus.domain.datasets.selectors import Selectors
+from grampus.domain.flow.elements import FIRST_ELEMENT, element_index
+from grampus.domain.schedules.schedule_names import schedules_of, workflow_of
+from grampus.domain.workflow import Wait
+from grampus.ledger.datasets.date_names import read_date_names
+from grampus.ledger.datasets.partition_reads import PartitionRead, Reader, read_reader
+from grampus.ledger.date_states.due import Due, DueDates
+from grampus.ledger.runs.dataset_flow.drafts import is_unpublished
+from grampus.ledger.runs.dataset_flow.ordering import plan_ordering
+from grampus.ledger.runs.partition_rows import IN_VERSION, query_states
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.waiting_runs import find_waiting_readers
+from grampus.ledger.runs.queries.windows import newest_version
+
+#: How many waiting tasks of one run are looked at.
+_MAX_READERS = 20
+_MAY_WRITE = """
+SELECT name, version FROM workflow w JOIN workflow_version v USING (name, version)
+WHERE NOT w.deleted AND (instr(v.content, ?) OR instr(v.content, ?)) ORDER BY name
+"""
+_STARTS = b'"type":"workflow"'
+_SELECTORS = """
+SELECT selectors FROM task_selectors WHERE run = ? AND (idx = ? OR idx >= ? AND idx < ?)
+"""
+_HAS_ENDED_WELL = """
+SELECT 1 FROM task_run WHERE run = ? AND idx = ?
+AND (state = 'SUCCEEDED' OR state = 'SKIPPED' AND mark != '')
+"""
+_HAS_SUCCEEDED = "SELECT 1 FROM data WHERE name = replace(?, '/', ':') AND tick = ?"
+
+
+class AwaitedDate(NamedTuple):
+    schedule: str
+    tick: int
+    due: Due
+    #: What the reader needs of it, such as `sales/day=5`.
+    partition: str
+
+
+def read_awaited_dates(queries: RunQueries, run: str, now: int) -> list[AwaitedDate]:
+    """Returns the dates for which the readers of a run, or of its sub-runs, are waiting."""
+    search = DateSearch(queries, now)
+    readers = find_waiting_readers(queries.database, run, _MAX_READERS)
+    return [date for reader in readers for date in search.of_waiting(*reader)]
+
+
+class DateSearch:
+    """Serves any number of readers within one transaction."""
+
+    def __init__(self, queries: RunQueries, now: int) -> None:
+        self._queries, self._db = queries, queries.database
+        self._due_of = cache(DueDates(queries, now).of_workflow)
+        self._writers_of = cache(self._read_writers)
+        self._upstream_of = cache(self._read_upstream)
+
+    def of_waiting(self, run: str, index: int) -> list[AwaitedDate]:
+        """For a task whose partitions the leader has stored."""
+        elements = (0, 0)
+        if index < FIRST_ELEMENT:
+            elements = element_index(index, 0), element_index(index + 1, 0)
+        stored = self._db.query(_SELECTORS, (run, index, *elements))
+        rows = (msgspec.json.decode(row, type=Selectors) for (row,) in stored)
+        reader = read_reader(self._queries, run, index, rows)
+        return [] if reader is None else self.of_reader(reader)
+
+    def of_reader(self, reader: Reader) -> list[AwaitedDate]:
+        """Returns the earliest date first."""
+        found: dict[tuple[int, str], AwaitedDate] = {}
+        for read in reader.reads:
+            if reader.date is not None and read.selectors and not read.is_latest:
+                for each in self._of_read(read, *reader.date):
+                    found.setdefault((each.tick, each.schedule), each)
+        return [found[key] for key in sorted(found)]
+
+    def _of_read(self, read: PartitionRead, own: str, own_tick: int) -> Iterator[AwaitedDate]:
+        name, wanted = read.key.name, _Wanted(read.selectors)
+        for workflow in self._writers_of(name):
+            for (schedule, tick), due in self._due_of(workflow).items():
+                comes_after = schedule == own or workflow_of(own) in self._upstream_of(workflow)
+                if due.kind == "excluded" or (comes_after and tick >= own_tick):
+                    continue
+                run = due.run if due.kind == "active" else ""
+                for use in read_date_names(self._queries, schedule, tick, run):
+                    if not use.is_write or use.dataset != name:
+                        continue
+                    if use.is_vague and tick > own_tick:
+                        continue
+                    for part in wanted.within(use.selectors):
+                        if self._is_to_come(read, part, use, schedule, tick):
+                            if not self._has_written(due.run, use.task):
+                                yield AwaitedDate(schedule, tick, due, f"{name}/{part}")
+                            break
+
+    def _is_to_come(
+        self, read: PartitionRead, part: str, use: NamedUse, schedule: str, tick: int
+    ) -> bool:
+        """Returns True if a write would create `part` or add to it. One that only replaces it
+        outdates the reader later, like any correction."""
+        if not use.replaces and not use.is_vague:
+            return True
+        present = f"{IN_VERSION} AND p.content > {ABSENT}"
+        states = query_states(self._db, "p.workflow, p.date", present, read.key, [part])
+        if use.is_vague or not is_pattern(part):
+            return not states
+        # Neither another workflow's regions nor the first elements of a `map` complete a day.
+        dates = {date for _, workflow, date in states if workflow == workflow_of(schedule)}
+        return not dates or (dates == {tick} and not self._db.one(_HAS_SUCCEEDED, (schedule, tick)))
+
+    def _has_written(self, run: str, task: str) -> bool:
+        """The rest of a date's run doesn't matter to the reader."""
+        row = self._queries.run_inputs(run) if run else None
+        graph = row and self._queries.graph(row[0], row[1])
+        if not graph or is_unpublished(self._db, run):
+            return False
+        return self._db.one(_HAS_ENDED_WELL, (run, graph.index.get(task))) is not None
+
+    def _read_writers(self, dataset: str) -> list[str]:
+        """Returns the workflows that write a dataset, also through their sub-workflows."""
+        found = []
+        for name, version in self._db.query(_MAY_WRITE, (f'"{dataset}'.encode(), _STARTS)):
+            graph = self._queries.graph(name, version)
+            ordering = graph and plan_ordering(self._db, self._queries.graph, graph)
+            if ordering and dataset in ordering.writes:
+                found.append(name)
+        return found
+
+    def _read_upstream(self, workflow: str) -> list[str]:
+        """Returns the workflows whose runs have to end before this one's run of the same tick."""
+        found = [workflow]
+        for name in found:
+            if (definition := newest_version(self._queries, name)) is None:
+                continue
+            names = {up for each in schedules_of(definition).values() for up in each.after}
+            for wait in (task.action for task in definition.tasks):
+                if isinstance(wait, Wait) and wait.after and wait.tick in (None, "all"):
+                    names.add(wait.after)
+            found += sorted(names.difference(found))
+        return found[1:]
+
+
+class _Wanted:
+    """The selectors of a read. Both sides can have thousands, so names are looked up."""
+
+    def __init__(self, selectors: Sequence[str]) -> None:
+        self._all = selectors[::-1]  # The newest day of a window is what a star most likely lacks.
+        self._patterns = [each for each in selectors if is_pattern(each)]
+        self._names = set(selectors).difference(self._patterns)
+        self._below: dict[str, list[str]] = {}
+        for name in sorted(self._names):
+            for folder in with_parents(name):
+                self._below.setdefault(folder, []).append(name)
+
+    def within(self, written: Sequence[str]) -> Iterator[str]:
+        """Yields what both name."""
+        for name in written:
+            others = self._all
+            if not is_pattern(name):
+                above = self._names.intersection(with_parents(name)[:-1])
+                others = [*self._patterns, *self._below.get(name, ()), *above]
+            yield from filter(None, (common_part(name, other) for other in others))
