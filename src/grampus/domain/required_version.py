@@ -39,6 +39,7 @@ from grampus.domain.graph import references_of, templated_fields
 from grampus.domain.param_schema import Declared
 from grampus.domain.resources.booking import has_new_resources
 from grampus.domain.schedules.awaited_tick import ALL
+from grampus.domain.schedules.schedule import has_free_weekdays
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.task_options import TASK_OPTIONS, is_set
 from grampus.domain.templates.covered import COVERED
@@ -52,6 +53,7 @@ from grampus.domain.workflow import (
     Http,
     Notebook,
     Python,
+    Schedule,
     Score,
     Sql,
     StartWorkflow,
@@ -102,6 +104,13 @@ def _wait(field: str, what: str, used: Callable[[Wait], bool], version: int = 8)
         return any(isinstance(task.action, Wait) and used(task.action) for task in workflow.tasks)
 
     return Feature(version, f"Wait.{field}", what, has_one)
+
+
+def _schedule(field: str, what: str, used: Callable[[Schedule], bool], version: int) -> Feature:
+    def has_one(workflow: Workflow) -> bool:
+        return any(map(used, schedules_of(workflow).values()))
+
+    return Feature(version, f"Schedule.{field}", what, has_one)
 
 
 def _request_field(kind: type[Sql | Http], field: str, version: int) -> Feature:
@@ -318,6 +327,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
             "order_only",
             "period",
             "strict",
+            "tick_rules",
         ),
     ),
     *_kind(8, Approve, "approvals"),
@@ -346,6 +356,11 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _wait("newest", "waits with `newest`", lambda wait: wait.newest, 13),
     _wait("period=all", "periods with `tick: all`", lambda w: bool(w.period) and w.tick == ALL, 13),
     _wait("tick=all", "waits with `tick: all`", lambda wait: wait.tick == ALL, 11),
+    _wait("tick_rules", "the rules of dates", lambda wait: wait.tick_rules, 15),
+    _schedule("tick_rules", "the rules of dates", lambda each: each.tick_rules, 15),
+    _schedule("newest", "schedules with `newest`", lambda each: each.newest, 15),
+    _schedule("postpone", "`postpone`", lambda each: each.postpone, 15),
+    _schedule("not_on=weekday", "weekdays in `not_on`", has_free_weekdays, 15),
     Feature(11, "Score.version_column", "`version_column`", _names_version),
     Feature(15, "Service.exposed", "`exposed`", lambda w: bool(w.service and w.service.exposed)),
     _task("slots=0", "tasks that wait for another DAG", _waits_for_dag, 10),

@@ -274,8 +274,10 @@ class Wait(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, 
     order_only: bool = False
     #: With `after`: it looks at the runs in this period instead of a tick (`schedules.periods`).
     period: str | None = None
-    #: With `period`: runs before the newest of each day or hour cause no warning.
+    #: With `period`: only the newest run of each day or hour has to succeed.
     newest: bool = False
+    #: Set by the server. Without it, a `period` implies `newest`, unless `tick` is `all`.
+    tick_rules: bool = False
 
 
 class Approve(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, tag="approve"):
@@ -674,8 +676,9 @@ class Schedule(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     #: Interval in ms, counted from `start` or the epoch.
     every: int | None = None
     tz: str = "UTC"
-    missed: Missed = "latest"
-    overlap: ScheduleOverlap = "skip"
+    #: None if the user hasn't chosen; `schedules.tick_rules` has the defaults.
+    missed: Missed | None = None
+    overlap: ScheduleOverlap | None = None
     #: ISO dates or date-times in `tz`. No ticks are planned before `start` and after `end`.
     start: str | None = None
     end: str | None = None
@@ -686,7 +689,7 @@ class Schedule(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     #: Params of the run by name: templates over `tick`, and over `event` if there is one. None if
     #: there are none.
     params: dict[str, Any] | None = None
-    #: Dates in `tz` on which nothing is planned.
+    #: Dates in `tz` on which nothing is planned. With `cron`, also weekdays such as `sat`.
     not_on: tuple[str, ...] = ()
     #: Names of workflows: their planned ticks that have succeeded start runs. One name gives a run
     #: for each tick, several one for each period `per` in which all their ticks have succeeded.
@@ -708,6 +711,12 @@ class Schedule(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     overlap_by: str | None = None
     #: The run of each event counts as a tick, so that `after` follows it.
     followers: bool = False
+    #: With `cron`: the ticks of a day in `not_on` move to the next allowed day.
+    postpone: bool = False
+    #: With `per`: only the last tick of the period has to succeed.
+    newest: bool = False
+    #: Set by the server. Without it, the schedule keeps the defaults of 0.7 (`tick_rules`).
+    tick_rules: bool = False
 
 
 AlertKind = Literal["failed", "succeeded", "recovered", "retry", "lost", "late", "warning"]

@@ -53,7 +53,7 @@ from grampus.ledger.isolation.handlers import ISOLATION
 from grampus.ledger.keys import handlers as cluster_handlers
 from grampus.ledger.keys.keyspace import Keyspace
 from grampus.ledger.lineage.handlers import LINEAGE
-from grampus.ledger.links.handlers import LINKS
+from grampus.ledger.links.handlers import LINKS, PERIOD_LINKS
 from grampus.ledger.models import run_models
 from grampus.ledger.notes import handlers as notes
 from grampus.ledger.notes import run_notes
@@ -131,10 +131,10 @@ SUBJECTS: tuple[Subject, ...] = (
     bucket.BUCKET,
     quotas.QUOTAS,
     EXPIRIES,
-    airflow.AIRFLOW, LINKS,
+    airflow.AIRFLOW, LINKS, PERIOD_LINKS,
     experiments.EXPERIMENTS,
     elastic.LEAVING,
-    RENAMES, windows.TICK_WINDOWS,
+    RENAMES, windows.TICK_WINDOWS, windows.FIRED_DATES,
     publishing.PUBLISHING,
     publishing.TRIAL_CALLEES, HOLDOUTS, EXPORTS,
     deployments.DEPLOYMENTS,

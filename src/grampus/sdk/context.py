@@ -39,6 +39,7 @@ class Context:
     `tick`: the time that the run was scheduled for, or when you started it by hand, in the
         schedule's time zone.
     `tick_start`: the previous tick, like `tick.start` in templates, or `tick` if there is none.
+    `tick_end`: like `tick.end`. It is `tick`, except with `per`, where the window is the period.
     `params`: the run's params, as JSON values.
     `secrets`: the values of the task's declared secrets, by name.
     `connections`: in a notebook, its connections by name, each with `url`, `header`, `user`,
@@ -64,6 +65,7 @@ class Context:
     gpus: tuple[str, ...] = ()
     rank: int = 0
     nodes: int = 1
+    tick_end: datetime.datetime = _NO_START
 
     @property
     def checkpoints(self) -> Path:
@@ -78,6 +80,8 @@ class Context:
     def __post_init__(self) -> None:
         if self.tick_start is _NO_START:
             object.__setattr__(self, "tick_start", self.tick)
+        if self.tick_end is _NO_START:
+            object.__setattr__(self, "tick_end", self.tick)
 
 
 watch_fields(Context)
@@ -131,6 +135,7 @@ def context() -> Context:
             fencing_token=int(env["GRAMPUS_FENCING_TOKEN"]),
             tick=at_tick(int(env["GRAMPUS_TICK"]), tz),
             tick_start=at_tick(int(start), tz),
+            tick_end=at_tick(int(env.get("GRAMPUS_TICK_END") or env["GRAMPUS_TICK"]), tz),
             params=_read_params(spec),
             secrets=CellSecrets(offered) if is_in_cell() else Secrets(held().secrets()),
             connections=CellConnections(offered),

@@ -35,6 +35,7 @@ from grampus.domain.later_uses import find_later_uses
 from grampus.domain.params import resolve_params
 from grampus.domain.run import TaskState
 from grampus.domain.schedules.planned_ticks import read_tick
+from grampus.domain.schedules.tick_rules import with_tick_rules
 from grampus.domain.schedules.window import Window, own_window, passed_window
 from grampus.domain.templates.references import FILES_INPUT
 from grampus.domain.templates.template import render
@@ -173,7 +174,7 @@ def run_local(
     at = SystemClock().now() if tick is None else tick
     if isinstance(at, str | date):
         at = read_tick(workflow, at)
-    window = at if isinstance(at, Window) else own_window(workflow, at)
+    window = at if isinstance(at, Window) else own_window(with_tick_rules(workflow), at)
     given = {name: param_json(value) for name, value in params.items()}
     called = called or SubRun(resolve_params(workflow.params, given, window.scope()), {})
     run = LocalRun(called.params, {} if outputs is None else outputs)
@@ -426,6 +427,7 @@ class _Worker:
             "GRAMPUS_FENCING_TOKEN": "0",
             "GRAMPUS_TICK": str(self.window.end),
             "GRAMPUS_TICK_START": str(tick["start"].ms),
+            "GRAMPUS_TICK_END": str(tick["end"].ms),
             "GRAMPUS_TICK_TZ": self.window.tz,
             "GRAMPUS_TICK_DATE": tick["date"],
         }
@@ -552,6 +554,7 @@ class _Worker:
             fencing_token=0,
             tick=at_tick(self.window.end, self.window.tz),
             tick_start=self.window.scope()["start"].when,
+            tick_end=self.window.scope()["end"].when,
             params=dict(self.local.params),
             secrets=Secrets(secrets.secrets()),
         )

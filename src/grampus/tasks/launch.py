@@ -384,7 +384,8 @@ def _is_text(value: Value) -> bool:
 
 def identity_variables(invocation: InvocationFields) -> dict[str, str]:
     """Returns the environment variables that tell a task which attempt it is."""
-    start = invocation.tick_start
+    other = invocation.tick_start
+    ends = (invocation.tick, invocation.tick if other is None else other)
     return {
         "GRAMPUS_RUN": invocation.run,
         "GRAMPUS_WORKFLOW": invocation.workflow,
@@ -393,7 +394,8 @@ def identity_variables(invocation: InvocationFields) -> dict[str, str]:
         "GRAMPUS_FENCING_TOKEN": str(invocation.fencing_token),
         "GRAMPUS_TICK": str(invocation.tick),
         "GRAMPUS_TICK_DATE": _date(invocation.tick, invocation.tz),
-        "GRAMPUS_TICK_START": str(invocation.tick if start is None else start),
+        "GRAMPUS_TICK_START": str(min(ends)),
+        "GRAMPUS_TICK_END": str(max(ends)),
         "GRAMPUS_TICK_TZ": invocation.tz,
     }
 

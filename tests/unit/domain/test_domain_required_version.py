@@ -72,7 +72,10 @@ def held(struct: type[Any]) -> set[str]:
     for name, kind in get_type_hints(struct).items():
         if name.startswith("__") or name not in struct.__struct_fields__:
             continue
-        values = [value for value in get_args(kind) if isinstance(value, str)]
+        choices = get_args(kind)
+        if name in ("missed", "overlap") and type(None) in choices:
+            choices = get_args(choices[0])
+        values = [value for value in choices if isinstance(value, str)]
         found |= {f"{struct.__name__}.{name}{f'={value}' if value else ''}"
                   for value in values or [""]}  # fmt: skip
     return found

@@ -12,7 +12,6 @@ from grampus.domain.run import AttemptState, TaskState
 from grampus.domain.workflow import StartWorkflow, Task, Wait, Workflow
 from grampus.ledger.datasets.idle_turns import MAX_IDLE_MS, next_turn_expiry
 from grampus.ledger.datasets.queries import has_drafts, list_replaced_drafts, read_uses
-from grampus.ledger.following.tick_history import TickHistory
 from grampus.ledger.runs.commands import (
     CancelRun,
     DeleteRun,
@@ -22,6 +21,7 @@ from grampus.ledger.runs.commands import (
     pack_definition,
 )
 from grampus.ledger.runs.flow_commands import SetTask, SubmitPart
+from grampus.ledger.succeeded_ticks.tick_history import TickHistory
 from grampus.sdk.local import run_local
 from tests.support.worlds.datasets_site import Site, change, reader, writer
 from tests.support.worlds.runs_book import refused

@@ -2,7 +2,8 @@
 
 import pytest
 
-from grampus.domain.schedules.tick_use import Grain, TickUse, use_in
+from grampus.domain.flow.used_ticks import use_in
+from grampus.domain.schedules.tick_use import Grain, TickUse
 from grampus.domain.workflow import Param, Schedule, Shell, StartWorkflow, Task, Wait
 from grampus.ledger.tick_windows.dated import read_tick_use
 from tests.support.worlds.dates_world import Dates, tick

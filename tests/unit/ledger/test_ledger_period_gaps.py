@@ -1,4 +1,4 @@
-"""A period warns about the runs that it passes over, and with `tick: all` it waits for them."""
+"""A period waits for all of its runs, unless only the newest counts."""
 
 import pytest
 
@@ -17,14 +17,15 @@ def world(monkeypatch):
 
 
 def report(world, tick=None, after="load", day="11-03", **more):
-    world.add("report", None, *waiting(after, tick, period="yesterday", **more))
+    more = {"period": "yesterday", "tick_rules": not more.get("newest")} | more
+    world.add("report", None, *waiting(after, tick, **more))
     return world.run_for("report", f"{day} 07:00")
 
 
-def warning(world, **more):
-    run = report(world, **more)
-    assert world.ready(run)[0] == "SUCCEEDED"
-    return world.ledger.database.value("SELECT text FROM run_warning WHERE run = ?", (run,)) or ""
+def obstacle(world, **more):
+    """Returns why a new wait doesn't succeed, or ""."""
+    state, reason = world.ready(report(world, **more))
+    return "" if state == "SUCCEEDED" else reason
 
 
 def fail_morning(world, *tasks):
@@ -38,40 +39,42 @@ def fail_morning(world, *tasks):
 @pytest.mark.parametrize("repair", ["retry", "again", "accept"])
 def test_a_failed_tick_counts_until_it_is_repaired(world, after, repair):
     failed = fail_morning(world)
-    assert f"grampus run retry {failed}" in warning(world, after=after)
-    assert not warning(world, after=after, newest=True)
+    assert f"grampus run retry {failed}" in obstacle(world, after=after)
+    assert not obstacle(world, after=after, newest=True)
+    assert not obstacle(world, after=after, tick_rules=False)
     patient = report(world, "all", after)
     assert failed in world.ready(patient)[1]
     if repair == "retry":
         world.retry(failed)
-        assert f"{failed} is RUNNING" in warning(world, after=after)
+        assert f"{failed} is RUNNING" in obstacle(world, after=after)
     elif repair == "again":
         world.by_hand("2026-11-02T06:00")
     else:
         world.accept("load", "2026-11-02", "2026-11-02")
     world.finish()
     assert world.state(patient) == "SUCCEEDED"
-    assert not warning(world, after=after)
+    assert not obstacle(world, after=after)
 
 
 def test_a_failure_outlasts_its_run(world):
     failed = fail_morning(world)
     report(world)
     world.do(DeleteRun(world.now, failed))
-    assert "run start load --tick 2026-11-02T05:00:00+00:00)" in warning(world)
+    assert "run start load --tick 2026-11-02T05:00:00+00:00)" in obstacle(world)
 
 
 def test_a_tick_that_has_caught_up_is_a_repair(world):
     fail_morning(world, CATCHING_UP)
-    assert not warning(world)
-    assert not warning(world, tick="all")
+    world.run("load", "11-03 06:00")
+    assert not obstacle(world)
+    assert not obstacle(world, tick="all")
 
 
 def test_only_the_awaited_task_counts(world):
     world.add("load", TWICE, LOAD, Task("mail", Shell("x"), after=("load",)))
     world.on_attempt = lambda workflow, tick, task: task != "mail"
     world.run("load", "11-02 06:00", "11-02 18:00")
-    assert not warning(world, after="load/load")
+    assert not obstacle(world, after="load/load")
 
 
 @pytest.mark.parametrize("by", ["ann", "overlap: x is newer"])
@@ -79,7 +82,7 @@ def test_a_cancelled_run_counts_unless_overlap_has_replaced_it(world, by):
     world.add("load", TWICE)
     world.do(CancelRun(world.now, world.by_hand("2026-11-02T06:00"), by))
     world.run("load", "11-02 18:00")
-    assert bool(warning(world)) == (by == "ann")
+    assert bool(obstacle(world)) == (by == "ann")
 
 
 def test_an_allowed_missing_tick_does_not_excuse_a_failed_run(world):
@@ -96,7 +99,7 @@ def test_all_waits_for_a_planned_tick_without_a_run(world):
     world.run("load", "11-02 18:00")
     run = report(world, "all")
     assert "06:00 Europe/Paris, which has no run" in world.ready(run)[1]
-    assert not warning(world, tick="all", allow_missing=True)
+    assert not obstacle(world, tick="all", allow_missing=True)
     world.run("load", "11-02 06:00")
     assert world.state(run) == "SUCCEEDED"
 
@@ -111,7 +114,7 @@ def test_one_call_of_a_sub_workflow_does_not_repair_another(world, repair):
     world.fail(eu)
     world.end_run(us)
     world.run("parent", "11-02 18:00")
-    assert eu in warning(world)
+    assert eu in obstacle(world)
     patient = report(world, "all")
     assert eu in world.ready(patient)[1]
     if repair == "retry":
@@ -120,7 +123,7 @@ def test_one_call_of_a_sub_workflow_does_not_repair_another(world, repair):
         world.run_for("parent", "11-02 06:00")
     world.finish()
     assert world.state(patient) == "SUCCEEDED"
-    assert not warning(world)
+    assert not obstacle(world)
 
 
 def test_all_waits_for_a_parent_between_two_calls(world):
@@ -141,9 +144,9 @@ def test_a_run_without_a_tick_is_repaired_by_one_with_its_params(world):
     world.end_run(world.by_hand(params={"region": "eu"}))
     world.fail(failed := world.by_hand(params={"region": "eu"}))
     world.end_run(world.by_hand(params={"region": "us"}))
-    assert failed in warning(world, day="11-21")
+    assert failed in obstacle(world, day="11-21")
     world.end_run(world.by_hand(params={"region": "eu"}))
-    assert not warning(world, day="11-21")
+    assert not obstacle(world, day="11-21")
 
 
 def test_both_options_exclude_each_other():
@@ -163,18 +166,19 @@ def skip_noon(world, task):
 
 
 def test_a_skipped_tick_counts_until_it_has_run(world):
-    skip_noon(world, LOAD)
-    assert "--from 2026-11-21T12:00 --to 2026-11-21T12:00)" in warning(world, day="11-22")
-    assert not warning(world, day="11-22", allow_missing=True)
-    assert not warning(world, day="11-22", newest=True)
+    skip_noon(world, Task("load", Shell("load {{ tick.end }}")))
+    assert "--from 2026-11-21T12:00 --to 2026-11-21T12:00)" in obstacle(world, day="11-22")
+    assert not obstacle(world, day="11-22", allow_missing=True)
+    assert not obstacle(world, day="11-22", newest=True)
     world.run("load", "11-21 12:00")
-    assert not warning(world, day="11-22")
+    assert not obstacle(world, day="11-22")
 
 
 @pytest.mark.parametrize("tick", [None, "all"])
 def test_a_later_tick_can_load_a_skipped_one(world, tick):
     skip_noon(world, CATCHING_UP)
-    assert not warning(world, day="11-22", tick=tick)
+    world.run("load", "12-21 06:00")
+    assert not obstacle(world, day="11-22", tick=tick)
 
 
 @pytest.mark.parametrize("on_failure", ["stop", "continue"])
@@ -189,7 +193,7 @@ def test_a_parent_counts_if_it_fails_before_its_call(world, repair, on_failure):
     world.fail(parent := world.run_for("parent", "11-02 06:00"))
     world.on_attempt = lambda workflow, tick, task: task != "mail"
     world.run("parent", "11-02 18:00")
-    assert f"grampus run retry {parent}" in warning(world)
+    assert f"grampus run retry {parent}" in obstacle(world)
     patient = report(world, "all")
     assert parent in world.ready(patient)[1]
     if repair == "retry":
@@ -200,4 +204,4 @@ def test_a_parent_counts_if_it_fails_before_its_call(world, repair, on_failure):
         world.run_for("parent", "11-02 06:00")
     world.finish()
     assert world.state(patient) == "SUCCEEDED"
-    assert not warning(world)
+    assert not obstacle(world)

@@ -91,7 +91,7 @@ def test_the_example_of_the_contract_is_read() -> None:
             Task("rest", Sleep(10_000), ("train",), retry, lease=-1, group="other", env=env),
         ),
         (Param("day", "date", "{{ tick.date }}"), Param("tables", "list", ["orders"])),
-        Schedule("0 2 * * *", tz="Europe/Paris"),
+        Schedule("0 2 * * *", tz="Europe/Paris", missed="latest", overlap="skip"),
     )
     assert equal_but_bundle(read(dump(found)), found)
 

@@ -27,7 +27,6 @@ from grampus.ledger.backfills.selection import BAD, DONE, LIVE
 from grampus.ledger.backfills.ticks import tick_results
 from grampus.ledger.dates.commands import AcceptTicks
 from grampus.ledger.following.period_waits import read_newest_run
-from grampus.ledger.following.tick_history import TickHistory
 from grampus.ledger.runs.failing import read_recorded, search_runs
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version, read_window
@@ -35,6 +34,7 @@ from grampus.ledger.runs.story import listed
 from grampus.ledger.runs.views import WorkflowView
 from grampus.ledger.succeeded_ticks.apply import MAX_TICKS
 from grampus.ledger.succeeded_ticks.run_links import only_waits
+from grampus.ledger.succeeded_ticks.tick_history import TickHistory
 from grampus.ledger.tick_windows.queries import keeps_windows, read_tick_window
 from grampus.ledger.windows.commands import AcceptWindows
 from grampus.system.allowance import spend

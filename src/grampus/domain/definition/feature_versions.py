@@ -36,3 +36,5 @@ PARTITION_VERSION = 13
 PROCESS_VERSION = 13
 #: The five rules of data.
 DATA_RULES_VERSION = 14
+#: The window of a follower with `per` is its period. Workers of 0.7 don't know this one.
+PERIOD_VERSION = 15

@@ -83,12 +83,12 @@ def without_start(sources: Sequence[TickSource]) -> list[TickSource]:
 
 def _unbounded(sources: Sequence[TickSource], now: int, free_days: bool) -> list[TickSource]:
     """Returns the sources without `end` if all have ended by `now`, and with `free_days` without
-    `not_on`."""
+    `not_on`. A postponed tick isn't left out."""
     schedules = [each.ticks for each in sources]
     if all(end_of(each) < now for each in schedules if is_planned(each) or each.per):
         schedules = [replace(each, end=None) for each in schedules]
     if free_days:
-        schedules = [replace(each, not_on=()) for each in schedules]
+        schedules = [each if each.postpone else replace(each, not_on=()) for each in schedules]
     return [each._replace(ticks=ticks) for each, ticks in zip(sources, schedules, strict=True)]
 
 

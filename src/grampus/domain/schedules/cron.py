@@ -14,6 +14,7 @@ import cronsim
 
 #: 29 February falls on a given weekday every 28 years, or after 40 years around 2100.
 MAX_GAP_YEARS = 50
+WEEKDAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 _DAY = datetime.timedelta(days=1)
 
 
@@ -52,11 +53,36 @@ class Cron:
             return
 
 
+class CronWithFreeDays(Cron):
+    """A line that leaves out some dates and WEEKDAYS, or moves them to the next allowed day."""
+
+    def __init__(self, line: str, free: tuple[str, ...], postpones: bool) -> None:
+        super().__init__(line)
+        self._free, self._postpones = frozenset(free), postpones
+
+    def days(self, first: datetime.date) -> Iterator[datetime.date]:
+        """At least one weekday has to be allowed."""
+        start, end = first, _latest_search_day(first)
+        while self._postpones and self._is_free(start - _DAY):
+            start -= _DAY
+        for day in super().days(start):
+            while self._postpones and self._is_free(day):
+                day += _DAY
+            if day > end:
+                return
+            if day >= first and not self._is_free(day):
+                yield day
+                first, end = day + _DAY, _latest_search_day(day)
+
+    def _is_free(self, day: datetime.date) -> bool:
+        return WEEKDAYS[day.weekday()] in self._free or day.isoformat() in self._free
+
+
 def _latest_search_day(day: datetime.date) -> datetime.date:
     return datetime.date(min(day.year + MAX_GAP_YEARS, datetime.MAXYEAR), 12, 31)
 
 
 @functools.lru_cache(maxsize=4096)
-def read_cron(line: str) -> Cron:
+def read_cron(line: str, free: tuple[str, ...] = (), postpones: bool = False) -> Cron:
     """Returns the parsed line, from a cache if possible."""
-    return Cron(line)
+    return CronWithFreeDays(line, free, postpones) if free else Cron(line)

@@ -20,6 +20,7 @@ from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.schedules.event_request import EventRequest
 from grampus.domain.schedules.missing_fields import explain_error
 from grampus.domain.schedules.schedule_params import check_start_template, start_params
+from grampus.domain.schedules.tick_rules import overlap_of
 from grampus.domain.templates.references import STRICT, WARN, TemplateError, to_text
 from grampus.domain.templates.template import evaluate, is_template, tick_scope
 from grampus.domain.workflow import Param, Schedule
@@ -80,9 +81,10 @@ def check_unplanned(schedule: Schedule, starts: str) -> Iterator[Problem]:
     for name in ("start", "end", "not_on"):
         if getattr(schedule, name):
             yield Problem("is for `cron` and `every`", field=f"schedule.{name}")
-    if schedule.overlap in ("skip", "latest") and schedule.overlap_by is None:
+    overlap = overlap_of(schedule)
+    if overlap in ("skip", "latest") and schedule.overlap_by is None:
         allowed = "queue, allow, cancel_old"
-        yield Problem(starts, field="schedule.overlap", found=schedule.overlap, allowed=allowed)
+        yield Problem(starts, field="schedule.overlap", found=overlap, allowed=allowed)
 
 
 def decide_start(

@@ -43,6 +43,8 @@ class Period(NamedTuple):
 def check_following(workflow: str, schedule: Schedule) -> Iterator[Problem]:
     """Yields the problems of `after` and `per`."""
     names = schedule.after
+    if schedule.newest and schedule.per is None:
+        yield Problem("`newest` is for a schedule with `per`", field="schedule.newest")
     if not names:
         if schedule.per is not None:
             yield Problem("`per` is for a schedule with `after`", field="schedule.per")

@@ -4,7 +4,7 @@ A cron line with a fixed hour and minute describes local times, and each of them
 local time that a clock change skips is due at the change; one that occurs twice is due the first
 time. A line whose minute or hour begins with `*` follows the clock instead (`wall_clock`). An
 interval is counted in real time from `start` or from the epoch. `start` and `end` are inclusive,
-and a date without a time as `end` includes that day. No tick is planned on the dates of `not_on`.
+and a date without a time as `end` includes that day. No tick is planned on the days of `not_on`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ import cronsim
 
 from grampus.domain.scalars.duration import UNITS, format_duration
 from grampus.domain.scalars.suggestions import did_you_mean
-from grampus.domain.schedules.cron import Cron, read_cron
+from grampus.domain.schedules.cron import WEEKDAYS, Cron, read_cron
 from grampus.domain.schedules.cron_errors import explain_cron
 from grampus.domain.schedules.wall_clock import clock_ticks_between, next_clock_tick
 from grampus.domain.workflow import Schedule
@@ -65,17 +65,27 @@ def check_schedule(schedule: Schedule) -> Iterator[Problem]:
 
 
 def _check_free_days(schedule: Schedule) -> Iterator[Problem]:
-    for text in schedule.not_on:
+    if schedule.postpone and not (schedule.cron and schedule.not_on):
+        yield Problem("is for a schedule with `cron` and `not_on`", field="schedule.postpone")
+    if has_free_weekdays(schedule) and schedule.every is not None:
+        yield Problem("weekdays are for a schedule with `cron`", field="schedule.not_on")
+    if set(WEEKDAYS) <= set(schedule.not_on):
+        yield Problem("leaves no day of the week", field="schedule.not_on")
+    for text in (each for each in schedule.not_on if each not in WEEKDAYS):
         try:
             day = datetime.date.fromisoformat(text)
         except ValueError:
             day = datetime.date.min
         if day.isoformat() != text or not 1900 <= day.year < 9000:
-            allowed = "a date, such as 2026-12-25"
+            allowed = "a date such as 2026-12-25, or a weekday such as sat"
             yield Problem("not a date", field="schedule.not_on", found=repr(text), allowed=allowed)
     if len(schedule.not_on) > MAX_FREE_DAYS:
         found, allowed = f"{len(schedule.not_on)} dates", f"at most {MAX_FREE_DAYS}"
         yield Problem("too many dates", field="schedule.not_on", found=found, allowed=allowed)
+
+
+def has_free_weekdays(schedule: Schedule) -> bool:
+    return any(each in WEEKDAYS for each in schedule.not_on)
 
 
 def is_time_zone(name: str) -> bool:
@@ -146,7 +156,7 @@ def next_tick(schedule: Schedule, after_ms: int) -> int | None:
     if not is_planned(schedule):
         return None
     tick = _next_of_any_day(schedule, after_ms)
-    while tick is not None and (free := _free_days(schedule.not_on, schedule.tz)):
+    while tick is not None and (free := _free_times(schedule)):
         begin, end = free[bisect.bisect_right(free, (tick, LAST_TICK)) - 1]
         if not begin <= tick < end:
             break
@@ -155,7 +165,7 @@ def next_tick(schedule: Schedule, after_ms: int) -> int | None:
 
 
 def _next_of_any_day(schedule: Schedule, after_ms: int) -> int | None:
-    """Does the same as `next_tick`, but ignores `not_on`."""
+    """Does the same as `next_tick`, but ignores `not_on` for an interval."""
     bounds = _bounds(schedule.tz, schedule.start, schedule.end)
     after = max(after_ms, bounds.start - 1)
     if after >= bounds.end:
@@ -190,12 +200,22 @@ def _without_free_days(schedule: Schedule, first: int, until: int) -> list[tuple
     """Divides a time range into parts without the days in `not_on`. Both ends of a part are
     included."""
     parts = []
-    for begin, end in _free_days(schedule.not_on, schedule.tz):
+    for begin, end in _free_times(schedule):
         if first < begin <= until:
             parts.append((first, begin - 1))
         if begin <= until:
             first = max(first, end)
     return [*parts, (first, until)]
+
+
+def _free_times(schedule: Schedule) -> tuple[tuple[int, int], ...]:
+    """A cron line leaves out its free days itself."""
+    return () if schedule.every is None else _free_days(schedule.not_on, schedule.tz)
+
+
+def _cron_of(schedule: Schedule) -> Cron:
+    assert schedule.cron is not None
+    return read_cron(schedule.cron, schedule.not_on, schedule.postpone)
 
 
 @functools.lru_cache(maxsize=1024)
@@ -211,7 +231,7 @@ def _free_days(days: tuple[str, ...], tz: str) -> tuple[tuple[int, int], ...]:
 def _between_of_any_day(
     schedule: Schedule, first: int, until: int, limit: int
 ) -> tuple[int, tuple[int, ...]]:
-    """Does the same as `ticks_between`, but ignores `not_on`."""
+    """Does the same as `ticks_between`, but ignores `not_on` for an interval."""
     bounds = _bounds(schedule.tz, schedule.start, schedule.end)
     first, until = max(first, bounds.start), min(until, bounds.end)
     if first > until:
@@ -263,8 +283,7 @@ def _end_of(text: str) -> datetime.datetime:
 
 
 def _next_cron(schedule: Schedule, after: int) -> int | None:
-    assert schedule.cron is not None
-    zone, cron = zoneinfo.ZoneInfo(schedule.tz), read_cron(schedule.cron)
+    zone, cron = zoneinfo.ZoneInfo(schedule.tz), _cron_of(schedule)
     if cron.follows_clock:
         return next_clock_tick(cron, zone, after)
     local = _local_time(after, zone)
@@ -292,8 +311,7 @@ def _remaining_times(
 def _cron_between(
     schedule: Schedule, first: int, until: int, limit: int
 ) -> tuple[int, tuple[int, ...]]:
-    assert schedule.cron is not None
-    zone, cron = zoneinfo.ZoneInfo(schedule.tz), read_cron(schedule.cron)
+    zone, cron = zoneinfo.ZoneInfo(schedule.tz), _cron_of(schedule)
     if cron.follows_clock:
         return clock_ticks_between(cron, zone, first, until, limit)
     local, last_day = _local_time(first - 1, zone), _local_time(until, zone)

@@ -11,12 +11,20 @@ from grampus.domain.schedules.planned_ticks import previous_tick
 from grampus.domain.schedules.schedule import is_time_zone, next_tick
 from grampus.domain.workflow import Schedule
 
+#: The reason of a skipped tick begins like this if the tick isn't a date of its own.
+SAME_DATE = "it has the same date as "
+
 
 def describe_tick(name: str, tick: int, tz: str) -> str:
     """Returns a text such as `load of 2026-12-02 02:00`."""
     zone = zoneinfo.ZoneInfo(tz if is_time_zone(tz) else "UTC")
     local = datetime.datetime.fromtimestamp(tick / 1000, zone)
     return f"{name} of {f'{local:%Y-%m-%d %H:%M:%S}'.removesuffix(':00')}"
+
+
+def describe_repeat(name: str, earlier: int, tz: str) -> str:
+    """Says why a schedule that was moved skips a tick."""
+    return f"{SAME_DATE}{describe_tick(name, earlier, tz)}"
 
 
 def describe_cause(used: str, tick: int, tz: str, *, ran_again: bool) -> str:

@@ -1,22 +1,16 @@
-"""Says how a workflow uses its tick, and so which of its ticks are dates that need a run.
-
-Whatever isn't recognized as coarser counts as the exact time, so that no tick is lost.
-"""
+"""Says how a workflow uses its tick, and so which of its ticks are dates that need a run."""
 
 from __future__ import annotations
 
 import datetime
-import re
 import zoneinfo
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from enum import IntEnum
 from typing import NamedTuple
 
-from grampus.domain.graph import templated_fields
 from grampus.domain.schedules.planned_ticks import previous_tick
-from grampus.domain.schedules.schedule import next_tick
-from grampus.domain.templates.template import is_template, texts_in
-from grampus.domain.workflow import Schedule, Workflow
+from grampus.domain.schedules.schedule import next_tick, ticks_between, time_of_local
+from grampus.domain.workflow import Schedule
 
 
 class Grain(IntEnum):
@@ -41,6 +35,11 @@ class TickUse(NamedTuple):
     def is_dated(self) -> bool:
         return self.grain != Grain.NOTHING
 
+    @property
+    def needs_its_dates(self) -> bool:
+        """True if no later run would make up for a date that is skipped."""
+        return self.is_dated and not self.catches_up
+
     def is_date(self, schedule: Schedule, tick: int) -> bool:
         """Returns True if a planned tick is a date. Of consecutive ticks that render the same
         values, such as a poller's `tick.date`, only the last one is."""
@@ -49,80 +48,43 @@ class TickUse(NamedTuple):
         neighbors = [next_tick(schedule, tick)]
         if self.has_window:
             neighbors.append(previous_tick(schedule, tick))
-        own = self._seen(tick, schedule.tz)
-        return any(each is None or self._seen(each, schedule.tz) != own for each in neighbors)
+        return any(
+            each is None or not self.looks_same(each, tick, schedule.tz) for each in neighbors
+        )
 
-    def _seen(self, tick: int, tz: str) -> tuple[int, ...]:
-        local = datetime.datetime.fromtimestamp(tick / 1000, zoneinfo.ZoneInfo(tz))
-        return (local.year, local.month, local.day, local.hour)[: self.grain]
+    def newest_dates(self, schedule: Schedule, first: int, last: int, limit: int) -> list[int]:
+        """Returns at most `limit` dates from `first` to `last`, in order. The effort doesn't grow
+        with the ticks between them."""
+        if self.grain in (Grain.NOTHING, Grain.EXACT):
+            return list(ticks_between(schedule, first, last, limit)[1]) if self.is_dated else []
+        dates, tick = set[int](), previous_tick(schedule, last + 1)
+        while tick is not None and tick >= first and len(dates) < limit:
+            begin = self._beginning(tick, schedule.tz)
+            ends = (tick, next_tick(schedule, begin - 1) or tick)
+            dates.update(each for each in ends if each >= first and self.is_date(schedule, each))
+            tick = previous_tick(schedule, begin)
+        return sorted(dates)[-limit:]
+
+    def looks_same(self, one: int, other: int, tz: str) -> bool:
+        """Returns True if a dated workflow can't tell two ticks apart."""
+        if self.grain == Grain.EXACT:
+            return one == other
+        return self._beginning(one, tz) == self._beginning(other, tz)
+
+    def _beginning(self, tick: int, tz: str) -> int:
+        """Returns when the tick's year, month, day or hour begins."""
+        zone = zoneinfo.ZoneInfo(tz)
+        local = datetime.datetime.fromtimestamp(tick / 1000, zone)
+        month = local.month if self.grain >= Grain.MONTH else 1
+        day = local.day if self.grain >= Grain.DAY else 1
+        hour = local.hour if self.grain >= Grain.HOUR else 0
+        return time_of_local(datetime.datetime(local.year, month, day, hour), zone)
 
 
-EVERY_TICK = TickUse(Grain.EXACT)
-
-_EXPRESSION = re.compile(r"\{%-?\s*raw\s*-?%\}.*?endraw|(\{\{.*?\}\}|\{%.*?%\})", re.DOTALL)
-_TICK = re.compile(
-    r"""(?<![\w."'/-])tick(?=\s*[.\[])(?:\.(?P<end>start|end|covered)\b)?
-    (?P<shifts>(?:\s*\|\s*shift\(\s*["'][-+\w]+["']\s*\))*)
-    (?:\)?\.(?P<field>\w+)|\s*\|\s*(?P<filter>floor|strftime)\(\s*["'](?P<argument>[^"']*)["'])?""",
-    re.VERBOSE,
-)
-_VARIABLE = re.compile(r"\bGRAMPUS_TICK(?:_(START|DATE|TZ))?\b")
-_VARIABLES = {
-    "": EVERY_TICK,
-    "START": TickUse(Grain.EXACT, has_window=True),
-    "DATE": TickUse(Grain.DAY),
-    "TZ": TickUse(),
-}
-_FIELDS = {
-    **dict.fromkeys(("date", "day", "weekday", "yesterday", "tomorrow"), Grain.DAY),
-    **{"tz": Grain.NOTHING, "year": Grain.YEAR, "month": Grain.MONTH, "hour": Grain.HOUR},
-}
-_UNITS = {"y": Grain.YEAR, "mo": Grain.MONTH, "w": Grain.DAY, "d": Grain.DAY, "h": Grain.HOUR}
-_FORMAT_CODES = {
-    **dict.fromkeys("Yy", Grain.YEAR),
-    **dict.fromkeys("mbB", Grain.MONTH),
-    **dict.fromkeys("daAejuwFDGVUW", Grain.DAY),
-    "H": Grain.HOUR,
-}
+NO_USE, EVERY_TICK = TickUse(), TickUse(Grain.EXACT)
 
 
 def combine(uses: Iterable[TickUse]) -> TickUse:
     """Returns the use of something that has all of these."""
     grains, windows, catch_ups = zip(TickUse(), *uses, strict=True)
     return TickUse(max(grains), any(windows), any(catch_ups))
-
-
-def use_in_definition(workflow: Workflow) -> TickUse:
-    """Looks at the tasks and the defaults of params, but not at the schedules."""
-    values = [part.value for task in workflow.tasks for part in templated_fields(task)]
-    return use_in([values, [param.default for param in workflow.params]])
-
-
-def use_in(value: object) -> TickUse:
-    """Looks at all texts in a value."""
-    return combine(use for text in texts_in(value) for use in _uses_in_text(text))
-
-
-def _uses_in_text(text: str) -> Iterator[TickUse]:
-    if "GRAMPUS_TICK" in text:
-        yield from (_VARIABLES[name] for name in _VARIABLE.findall(text))
-    if "tick" in text and is_template(text):
-        for expression in _EXPRESSION.findall(text):
-            for found in _TICK.finditer(expression):
-                end = found["end"]
-                yield TickUse(_grain_of(found), end in ("start", "covered"), end == "covered")
-
-
-def _grain_of(found: re.Match[str]) -> Grain:
-    if found["field"]:
-        grains = [_FIELDS.get(found["field"], Grain.EXACT)]
-    elif found["filter"] == "floor":
-        grains = [_UNITS.get(found["argument"], Grain.EXACT)]
-    elif found["filter"] == "strftime":
-        codes = re.findall(r"%-?(.)", found["argument"])
-        grains = [_FORMAT_CODES.get(code, Grain.EXACT) for code in codes]
-    else:
-        return Grain.EXACT
-    # A shift by hours moves the moment at which the day changes, and so on.
-    units = re.findall(r"\d([a-z]+)", found["shifts"])
-    return max([Grain.NOTHING, *grains, *(_UNITS.get(unit, Grain.EXACT) for unit in units)])

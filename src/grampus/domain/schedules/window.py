@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
-from grampus.domain.schedules.planned_ticks import previous_tick, read_planned_tick
-from grampus.domain.schedules.schedule import is_planned
+from grampus.domain.schedules.planned_ticks import beginnings_of, previous_tick, read_planned_tick
+from grampus.domain.schedules.schedule import is_planned, next_tick
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.templates.template import tick_scope
 from grampus.domain.workflow import Schedule, Workflow
@@ -33,7 +33,8 @@ class Window(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     #: The tick, in wall ms.
     end: int
     tz: str = "UTC"
-    #: The tick before it; None if there is none.
+    #: The tick before it; None if there is none. The window of a follower with `per` begins at its
+    #: tick, so it has its other end here, which is later.
     start: int | None = None
     #: Full name of the schedule that the window comes from, which may be one of another workflow;
     #: "" if there is none.
@@ -42,7 +43,11 @@ class Window(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     @property
     def begin(self) -> int:
         """`tick.start`, in wall ms."""
-        return self.end if self.start is None else self.start
+        return self.end if self.start is None else min(self.start, self.end)
+
+    @property
+    def is_period(self) -> bool:
+        return self.start is not None and self.start > self.end
 
     def scope(self) -> dict[str, Any]:
         """Returns the fields of `tick` in templates. Raises InvalidInput if this machine does not
@@ -101,6 +106,8 @@ def window_at(sources: Sequence[TickSource], tick: int) -> Window:
     if not fitting:
         return Window(tick, common_zone(sources))
     name, tz, ticks = fitting[0]
+    if ticks.per is not None and ticks.tick_rules and previous_tick(ticks, tick + 1) == tick:
+        return Window(tick, tz, next_tick(beginnings_of(ticks.per, ticks.tz), tick), name)
     return Window(tick, tz, previous_tick(ticks, tick), name)
 
 

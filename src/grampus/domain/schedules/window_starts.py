@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from grampus.domain.schedules.planned_ticks import previous_tick
 from grampus.domain.workflow import Schedule
 
-_TIMING = ("cron", "every", "tz", "start", "end", "not_on", "after", "per")
+_TIMING = ("cron", "every", "tz", "start", "end", "not_on", "postpone", "after", "per")
 
 
 def has_same_ticks(one: Schedule, other: Schedule) -> bool:

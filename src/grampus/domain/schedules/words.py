@@ -9,6 +9,7 @@ import cronsim
 from msgspec.structs import replace
 
 from grampus.domain.scalars.duration import UNITS, format_duration
+from grampus.domain.schedules.cron import WEEKDAYS
 from grampus.domain.workflow import AssetCondition, Schedule
 
 _UNITS = {"d": "day", "h": "hour", "m": "minute", "s": "second"}
@@ -34,8 +35,11 @@ def describe_schedule(schedule: Schedule) -> str:
         text += f", from {schedule.start.replace('T', ' ')}"
     if schedule.end:
         text += f", until {schedule.end.replace('T', ' ')}"
-    if days := schedule.not_on:
-        text += f", except on {days[0] if len(days) == 1 else f'{len(days)} dates'}"
+    if schedule.not_on:
+        days = [each.title() for each in schedule.not_on if each in WEEKDAYS]
+        dates = [each for each in schedule.not_on if each not in WEEKDAYS]
+        days += dates if len(dates) < 2 else [f"{len(dates)} dates"]
+        text += f", {'postponed' if schedule.postpone else 'except'} on {', '.join(days)}"
     return text
 
 

@@ -339,18 +339,18 @@ def tick_scope(
     ms: int, tz: str, start: int | None = None, covered: int | None = None
 ) -> dict[str, Any]:
     """Returns the fields of `tick` in templates, for the planned time `ms` in the time zone `tz`.
-    `start` is the previous tick in ms, or None. Only a run that has started has `covered`.
+    `start` is `Window.start`. Only a run that has started has `covered`.
 
     Raises InvalidInput if this machine does not know the time zone."""
     # Imported late, because most warm attempts do not need it.
     from grampus.domain.scalars.time_zone import read_time_zone
 
     zone = read_time_zone(tz)
-    end = Moment.of(datetime.datetime.fromtimestamp(ms / 1000, zone))
-    begin = end
+    tick = other = Moment.of(datetime.datetime.fromtimestamp(ms / 1000, zone))
     if start is not None:
-        begin = Moment.of(datetime.datetime.fromtimestamp(start / 1000, zone))
-    fields = {**end.fields(), "start": begin, "end": end}
+        other = Moment.of(datetime.datetime.fromtimestamp(start / 1000, zone))
+    begin, end = (other, tick) if start is None or start <= ms else (tick, other)
+    fields = {**tick.fields(), "start": begin, "end": end}
     if covered is not None:
         fields["covered"] = Moment.of(datetime.datetime.fromtimestamp(covered / 1000, zone))
     return fields

@@ -15,15 +15,15 @@ from grampus.errors import Problem
 from grampus.ids import is_name
 
 MAX_SCHEDULES = 100
+#: These were valid names for a schedule before they became fields.
+_LATER_FIELDS = (
+    "strict", "inherits_tz", "paused", "order_only", "postpone", "newest", "tick_rules",
+)  # fmt: skip
 #: Names that a schedule cannot have, because they are other paths of the API, or fields of a single
 #: schedule.
 RESERVED_NAMES = (
     *("next", "ticks", "pause", "resume"),
-    *(
-        name
-        for name in Schedule.__struct_fields__
-        if name not in ("strict", "inherits_tz", "paused", "order_only")
-    ),
+    *(name for name in Schedule.__struct_fields__ if name not in _LATER_FIELDS),
 )
 _NAME = "letters, digits and _, not a digit first, at most 64"
 

@@ -9,7 +9,6 @@ from grampus.domain.access.approvers import refuse_answer, refuse_approval
 from grampus.domain.access.caller import Caller
 from grampus.domain.access.roles import Role
 from grampus.domain.access.visible import Visible
-from grampus.domain.schedules.following import period_of
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.workflow import Approve
 from grampus.ledger.access.rows import run_authors
@@ -17,6 +16,7 @@ from grampus.ledger.approvals.handlers import refuse_closed
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.events import TaskWork
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.succeeded_ticks.upstreams import read_follower_needs
 from grampus.storage.sqlite import Database
 
 _OPEN = """
@@ -131,6 +131,6 @@ def _followed_runs(queries: RunQueries, run: str) -> list[str]:
     name = request.removeprefix("after:").rpartition(":")[0]
     if (schedule := schedules_of(graph.workflow).get(name)) is None:
         return []
-    first, last = (tick, tick) if schedule.per is None else period_of(schedule, tick)
+    needs = read_follower_needs(queries, schedule, tick)
     sql = "SELECT run FROM data WHERE name = ? AND tick BETWEEN ? AND ? AND run != ''"
-    return [id for each in schedule.after for (id,) in db.query(sql, (each, first, last))]
+    return [id for need in needs for (id,) in db.query(sql, need)]

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import Literal, NamedTuple
 
-from grampus.domain.schedules.following import Period, planned_in
-from grampus.domain.schedules.needs import needs_of_follower
 from grampus.domain.workflow import Schedule
 from grampus.ledger.runs.former_names import names_with_runs
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.succeeded_ticks.open_repairs import open_repairs
+from grampus.ledger.succeeded_ticks.upstreams import planned_for, read_done, read_follower_needs
 from grampus.storage.sqlite import Database
 
 #: An unfinished run for a tick, or a backfill that has yet to reach it.
@@ -31,12 +28,10 @@ class Inputs(NamedTuple):
 
 def read_inputs(queries: RunQueries, schedule: Schedule, tick: int) -> Inputs:
     db, found = queries.database, Inputs("done")
-    for name, first, last in needs_of_follower(schedule, tick):
-        planned = {tick}
-        if schedule.per is not None:
-            planned = planned_in(name, Period(first, last), partial(newest_version, queries))
-        sql = "SELECT tick FROM data WHERE name = ? AND tick BETWEEN ? AND ?"
-        done = {each for (each,) in db.query(sql, (name, first, last))}
+    for need in read_follower_needs(queries, schedule, tick):
+        name, first, last = need
+        planned = {tick} if schedule.per is None else planned_for(queries, need)
+        done = read_done(queries, schedule, need, planned)
         done -= {repair.tick for repair in open_repairs(db, name, first, last)}
         if not planned or not all(_is_coming(db, name, each) for each in planned - done):
             return Inputs("missing", name)

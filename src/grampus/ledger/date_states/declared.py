@@ -9,7 +9,8 @@ from typing import NamedTuple
 
 from grampus.domain.datasets.date_names import NamedUse
 from grampus.domain.schedules.awaited_tick import ALL, awaited_tick
-from grampus.domain.schedules.needs import Need, needs_of_follower
+from grampus.domain.schedules.following import Period
+from grampus.domain.schedules.needs import Need, need_of_period
 from grampus.domain.schedules.outdated import Date
 from grampus.domain.schedules.periods import spans_of
 from grampus.domain.schedules.schedule_names import find_schedule, time_zone_of, workflow_of
@@ -20,6 +21,7 @@ from grampus.ledger.links.leader_work import NOT_COMPUTABLE
 from grampus.ledger.runs.former_names import present_name
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
+from grampus.ledger.succeeded_ticks.upstreams import read_follower_needs, read_upstream
 
 #: The most dates that are remembered.
 _MAX_DATES = 200_000
@@ -60,7 +62,7 @@ def _needs(queries: RunQueries, name: str, tick: int) -> Iterator[Need]:
     if (workflow := find(workflow_of(name))) is None:
         return
     if (schedule := find_schedule(workflow, name)) is not None:
-        yield from needs_of_follower(schedule, tick)
+        yield from read_follower_needs(queries, schedule, tick)
     tz = time_zone_of(workflow, name)
     for wait in (task.action for task in workflow.tasks):
         if not isinstance(wait, Wait) or wait.after is None:
@@ -69,9 +71,12 @@ def _needs(queries: RunQueries, name: str, tick: int) -> Iterator[Need]:
         moved = None if wait.tick == ALL else wait.tick
         if wait.period is not None:
             spans = spans_of(wait.period, tick, tz, moved)
-            yield from (Need(target, span.first, span.last) for span in spans)
+            period = Period(spans[0].first, spans[-1].last)
+            upstream = read_upstream(queries, workflow_of(target))
+            yield need_of_period(wait, period, upstream)._replace(name=target)
         elif wait.tick == ALL:
             start = own_window(workflow, tick, name, find).start
-            yield Need(target, tick if start is None else start + 1, tick)
+            first, last = sorted((tick - 1 if start is None else start, tick))
+            yield Need(target, first + 1, last)
         elif (awaited := awaited_tick(workflow_of(target), tick, tz, moved, find)) is not None:
             yield Need(target, awaited, awaited)

@@ -11,8 +11,8 @@ from contextlib import suppress
 from functools import cache, partial
 from typing import NamedTuple
 
-from grampus.domain.schedules.following import Period, period_of, planned_in
-from grampus.domain.schedules.needs import needs_of_follower, ticks_of
+from grampus.domain.schedules.following import Period, period_of
+from grampus.domain.schedules.needs import ticks_of
 from grampus.domain.schedules.outdated import Date
 from grampus.domain.schedules.schedule_names import (
     find_schedule,
@@ -20,6 +20,7 @@ from grampus.domain.schedules.schedule_names import (
     schedules_of,
     workflow_of,
 )
+from grampus.domain.schedules.tick_names import SAME_DATE
 from grampus.domain.schedules.window import TickSource, tick_sources
 from grampus.domain.workflow import Schedule, Workflow
 from grampus.ledger.apply_versions import DATES_VERSION
@@ -28,6 +29,7 @@ from grampus.ledger.links.leader_work import NOT_COMPUTABLE
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.succeeded_ticks.apply import MAX_TICKS, name_in_data
+from grampus.ledger.succeeded_ticks.upstreams import planned_for, read_done, read_follower_needs
 from grampus.ledger.tick_windows.dated import covered_ranges, read_tick_use
 
 #: The most ticks of one range. That is all that a backfill can have.
@@ -149,6 +151,7 @@ class DueDates:
             tick
             for tick in ticks
             if any(after < tick < by for after, by in covered)
+            or found[tick].reason.startswith(SAME_DATE)
             or (sources and not any(use.is_date(each.ticks, tick) for each in sources))
         }
 
@@ -202,20 +205,19 @@ class DueDates:
     def _has_due_inputs(self, schedule: Schedule, tick: int) -> bool:
         """A follower's date isn't due before all that it follows is. So a period that isn't over,
         or that began before its workflow went live, isn't missing."""
-        for name, first, last in needs_of_follower(schedule, tick):
-            needed = {tick}
-            if schedule.per is not None:
-                needed = planned_in(name, Period(first, last), self.find)
+        for need in read_follower_needs(self._queries, schedule, tick):
+            name = need.name
+            needed = {tick} if schedule.per is None else planned_for(self._queries, need)
             if not needed or (workflow := self.find(name)) is None:
                 return False
             due = [self.of_schedule(each) for each in {name, *schedules_of(workflow)}]
-            lacking = needed - self._succeeded(name, first, last)
+            lacking = needed - read_done(self._queries, schedule, need, needed)
             if not all(any(each in ticks for ticks in due) for each in lacking):
                 return False
         return True
 
     def _will_follow(self, name: str, schedule: Schedule, tick: int) -> bool:
-        needs = needs_of_follower(schedule, tick)
+        needs = read_follower_needs(self._queries, schedule, tick)
         return any(self._db.one(_WILL_FOLLOW, (*need, name)) for need in needs)
 
 

@@ -1,4 +1,4 @@
-"""Finds a period's runs and ticks that haven't succeeded, and that nothing has made up for."""
+"""Finds a period's runs that haven't succeeded, and that nothing has made up for."""
 
 from __future__ import annotations
 
@@ -11,13 +11,12 @@ from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.schedules.periods import QUARTER, Span, clock_reading
 from grampus.domain.workflow import StartWorkflow, Task
 from grampus.ledger.dates.period_runs import UNDONE
-from grampus.ledger.following.tick_history import TickHistory
-from grampus.ledger.runs.dag_rows import NEVER_RESUMED
 from grampus.ledger.runs.dataset_flow.drafts import find_atomic
 from grampus.ledger.runs.failing import NO_TRIAL
 from grampus.ledger.runs.former_names import lives_of, present_name
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
+from grampus.ledger.succeeded_ticks.tick_history import TickHistory
 
 _ACTIVE = "'QUEUED', 'RUNNING', 'PAUSED', 'CANCELLING'"
 _RUN = """
@@ -51,20 +50,6 @@ _FAILED_VERSIONS = """
 SELECT DISTINCT workflow, version FROM run
 WHERE state IN ('FAILED', 'CANCELLED') AND tick BETWEEN ? AND ?
 """
-#: How many stretches of skipped ticks are examined, and how many ticks of each.
-_MAX_SKIPPED = 1_000
-#: Until an imported schedule is resumed, the old system runs its ticks.
-_SKIPPED = f"""
-SELECT max(tick, ?2), min(last, ?3), iif(reason = '', outcome, reason) FROM tick
-WHERE workflow = ?1 AND last >= ?2 AND tick <= ?3 AND outcome != 'run'
-AND reason != 'schedule paused by {NEVER_RESUMED}' ORDER BY tick LIMIT {_MAX_SKIPPED}
-"""
-
-
-class SkippedTick(NamedTuple):
-    schedule: str
-    tick: int
-    reason: str
 
 
 class PeriodRun(NamedTuple):
@@ -131,16 +116,6 @@ class PeriodGaps:
                     is_open = run.schedule is None or whole.lacking(run.tick)
                     if run.ended and is_open and self._has_missed_call(run, task):
                         yield history, run
-
-    def skipped_ticks(self) -> Iterator[SkippedTick]:
-        """Yields the ticks that a schedule has reached without starting a run."""
-        history, period = self._history, self._period
-        for schedule in history.schedules:
-            for first, last, why in self._db.query(_SKIPPED, (schedule, period.first, period.last)):
-                for tick in history.planned_between(first, last, _MAX_SKIPPED):
-                    is_missing = history.lacking(tick) and not history.runs(tick)
-                    if is_missing and not history.is_caught_up(tick, period.last):
-                        yield SkippedTick(schedule, tick, why)
 
     def _has_missed_call(self, run: PeriodRun, task: str) -> bool:
         graph = self._queries.graph(run.workflow, run.version)
@@ -211,7 +186,7 @@ class PeriodGaps:
             return True
         if run.schedule is None:
             return self._is_repeated(run)
-        return self._history.is_caught_up(run.tick, self._period.last)
+        return self._history.is_caught_up(run.tick)
 
     def _is_repeated(self, run: PeriodRun) -> bool:
         """A rerun takes a run's place, and so does a later success of the same work."""

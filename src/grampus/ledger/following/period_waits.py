@@ -3,32 +3,29 @@ runs only once these newest ones have succeeded."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from datetime import datetime
-from itertools import islice
 from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
 from grampus.domain.run import RunState
-from grampus.domain.schedules.awaited_tick import ALL, newest_tick
+from grampus.domain.schedules.awaited_tick import newest_tick
 from grampus.domain.schedules.earlier_dates import name_dates
 from grampus.domain.schedules.needs import Need
 from grampus.domain.schedules.periods import QUARTER, Span, clock_reading, spans_of
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.schedules.tick_names import describe_tick
+from grampus.domain.schedules.tick_rules import waits_for_all
 from grampus.domain.workflow import Workflow
 from grampus.ledger.dates.period_runs import ACTIVE, DONE, UNDONE
 from grampus.ledger.following.awaited import Awaited
 from grampus.ledger.following.period_gaps import PeriodGaps, PeriodRun
-from grampus.ledger.following.tick_history import TickHistory
 from grampus.ledger.runs.dag_rows import NEVER_RESUMED
 from grampus.ledger.runs.dataset_flow.drafts import find_atomic
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.work.waits import OpenWait
+from grampus.ledger.succeeded_ticks.tick_history import TickHistory
 from grampus.storage.sqlite import Database
 
-#: A warning names at most so many runs.
-_MAX_NAMED = 3
 _NEWEST = f"""
 SELECT tick, run, state, revision FROM period_run
 WHERE name = ? AND quarter BETWEEN ? / {QUARTER} AND ? / {QUARTER} ORDER BY quarter DESC LIMIT 1
@@ -75,10 +72,9 @@ class PeriodWait:
             if one.outcome != "done":
                 return one._replace(need=self._need(is_done=False))
             found = found if found.reason else one
-        if self._wait.wait.tick == ALL:
+        if waits_for_all(self._wait.wait):
             return (self._look_at_others() or found)._replace(need=self._need(is_done=False))
-        warning = "" if self._wait.wait.newest else self._warn_of_others()
-        return found._replace(need=self._need(is_done=True), warning=warning)
+        return found._replace(need=self._need(is_done=True))
 
     def _look_at_others(self) -> Awaited | None:
         if run := next(self._gaps.runs(), None):
@@ -89,29 +85,6 @@ class PeriodWait:
             text = f"for {self._describe_run(history, run)}"
             return Awaited("later", text, caller=workflow_of(history.target))
         return None
-
-    def _describe_gaps(self) -> Iterator[str]:
-        history = self._history
-        for run in self._gaps.runs():
-            yield self._describe_run(history, run)
-        for of_caller, run in self._gaps.failed_callers():
-            yield self._describe_run(of_caller, run)
-        if not self._wait.wait.allow_missing:
-            for schedule, tick, reason in self._gaps.skipped_ticks():
-                what = describe_tick(history.target, tick, self._wait.tz)
-                command = history.command_for(schedule, tick, tick, tick)
-                yield f"{what}, which got no run: {reason} (to run it: {command})"
-
-    def _warn_of_others(self) -> str:
-        gaps = list(islice(self._describe_gaps(), _MAX_NAMED + 1))
-        if not gaps:
-            return ""
-        named = "; ".join(gaps[:_MAX_NAMED])
-        more = "; and others" if gaps[_MAX_NAMED:] else ""
-        return (
-            f"it went on without {named}{more}. To wait for every run of the period, set"
-            " `tick: all`. If only the newest matters, set `newest: true`"
-        )
 
     def _describe_run(self, history: TickHistory, run: PeriodRun) -> str:
         what = describe_tick(history.target, run.tick, self._wait.tz)

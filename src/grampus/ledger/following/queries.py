@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from grampus.domain.schedules.following import Period, period_of, planned_in
+from grampus.domain.schedules.following import Period, period_of
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.schedules.window import Window, followed_window, tick_sources, window_at
 from grampus.domain.workflow import Schedule
@@ -14,8 +14,11 @@ from grampus.ledger.following.views import Plan, Progress, Step
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import find_window, newest_version
 from grampus.ledger.runs.views import ScheduleView
+from grampus.ledger.succeeded_ticks.upstreams import planned_for, read_done, read_follower_needs
 from grampus.ledger.tick_windows.queries import read_tick_window
 
+#: One success starts the runs of at most so many earlier periods.
+_MAX_PERIODS = 100
 _REPLAYED = "SELECT tick, run FROM kept_tick WHERE schedule = {} AND is_due = 1"
 
 
@@ -40,24 +43,46 @@ def plan_follower(queries: RunQueries, schedule: str, limit: int) -> Plan | None
         if replayed := db.one(f"{_REPLAYED.format('?')} ORDER BY event LIMIT 1", (schedule,)):
             return Plan(view, seen, (Step(seen, *replayed),))
         rows = db.query(
-            f"SELECT d.revision, d.tick, d.run {UNSEEN} ORDER BY d.revision LIMIT ?",
+            f"SELECT d.revision, d.tick, d.run, d.name {UNSEEN} ORDER BY d.revision LIMIT ?",
             (schedule, limit),
         )
-        steps, complete = [], dict[Period, bool]()
-        for revision, tick, run in rows:
-            start: int | None = tick
-            if view.schedule.per is not None:
-                period = period_of(view.schedule, tick)
+        steps, complete = list[Step](), dict[Period, bool]()
+        for revision, tick, run, name in rows:
+            if view.schedule.per is None:
+                steps.append(Step(revision, tick, run))
+                continue
+            for period in _periods_that_need(queries, view.schedule, name, tick):
                 if period not in complete:
                     progress = read_progress(queries, view.schedule, period)
                     complete[period] = all(each.is_complete for each in progress)
-                start = period.begin if complete[period] else None
-            steps.append(Step(revision, start, run))
+                    if complete[period]:
+                        # It may complete several periods, and only counts as seen after them.
+                        steps.append(Step(steps[-1].revision if steps else seen, period.begin, run))
+            steps.append(Step(revision, None, run))
         return Plan(view, seen, tuple(steps))
 
 
-def read_windows(queries: RunQueries, plan: Plan) -> dict[int, Window]:
-    """Returns the window of the run of each step that starts one, by its revision."""
+def _periods_that_need(
+    queries: RunQueries, schedule: Schedule, name: str, tick: int
+) -> list[Period]:
+    """Returns the periods that a success may complete, in order: its own, the one that it closes,
+    and those with skipped ticks that it makes up for."""
+    period = period_of(schedule, tick)
+    periods = [period]
+    sql = "SELECT max(tick) FROM data WHERE name = ? AND tick < ?"
+    before = queries.database.value(sql, (name, tick)) or tick - 1
+    for _ in range(_MAX_PERIODS if schedule.tick_rules else 0):
+        period = period_of(schedule, period.begin - 1)
+        need = read_follower_needs(queries, schedule, period.begin)[schedule.after.index(name)]
+        if need.last <= before:
+            break
+        if planned_for(queries, need._replace(first=max(need.first, before + 1))):
+            periods.insert(0, period)
+    return periods
+
+
+def read_windows(queries: RunQueries, plan: Plan) -> dict[Step, Window]:
+    """Returns the window of the run of each step that starts one, by the step."""
     name, schedule = plan.view.workflow, plan.view.schedule
     graph = queries.graph(workflow_of(name), plan.view.version)
     assert graph is not None
@@ -65,23 +90,20 @@ def read_windows(queries: RunQueries, plan: Plan) -> dict[int, Window]:
     windows = {}
     for step in plan.steps:
         if schedule.per is None and (earlier := find_window(queries, step.after)):
-            windows[step.revision] = followed_window(earlier, name, schedule)
+            windows[step] = followed_window(earlier, name, schedule)
         elif step.tick is not None:
             usual = window_at(sources, step.tick)
-            windows[step.revision] = read_tick_window(queries, graph.workflow, usual)
+            windows[step] = read_tick_window(queries, graph.workflow, usual)
     return windows
 
 
 def read_progress(queries: RunQueries, schedule: Schedule, period: Period) -> list[Progress]:
     """Returns the progress in a period of each workflow that a schedule follows."""
     found = []
-    for name in schedule.after:
-        planned = planned_in(name, period, lambda each: newest_version(queries, each))
-        rows = queries.database.query(
-            "SELECT tick FROM data WHERE name = ? AND tick BETWEEN ? AND ?", (name, *period)
-        )
-        done = planned & {tick for (tick,) in rows}
-        found.append(Progress(name, len(planned), len(done)))
+    for need in read_follower_needs(queries, schedule, period.begin):
+        planned = planned_for(queries, need)
+        done = read_done(queries, schedule, need, planned)
+        found.append(Progress(need.name, len(planned), len(done)))
     return found
 
 

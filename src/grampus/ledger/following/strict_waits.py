@@ -20,20 +20,22 @@ from grampus.domain.schedules.awaited_tick import (
     without_start,
 )
 from grampus.domain.schedules.earlier_dates import name_dates
-from grampus.domain.schedules.following import MAX_TICKS, period_of
-from grampus.domain.schedules.needs import Need
+from grampus.domain.schedules.following import MAX_TICKS, Period, period_of
+from grampus.domain.schedules.needs import Need, need_of_period
 from grampus.domain.schedules.periods import Span
 from grampus.domain.schedules.schedule import is_planned
+from grampus.domain.schedules.tick_rules import waits_for_all
 from grampus.domain.schedules.window import common_zone
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.workflow import Workflow
 from grampus.ledger.following.awaited import Awaited, look_at_awaited
 from grampus.ledger.following.period_waits import PeriodWait
-from grampus.ledger.following.tick_history import TickHistory, TickRun
 from grampus.ledger.runs.dag_rows import NEVER_RESUMED
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.queries.work.waits import OpenWait
+from grampus.ledger.succeeded_ticks.tick_history import TickHistory, TickRun
+from grampus.ledger.succeeded_ticks.upstreams import read_upstream
 
 _ALLOW = "to go on without it, set `allow_missing: true`"
 
@@ -60,14 +62,16 @@ def look_at_wait(queries: RunQueries, wait: OpenWait) -> Awaited:
 
 
 def _look_at_period(queries: RunQueries, wait: OpenWait, workflow: Workflow, task: str) -> Awaited:
-    """With `tick: all`, the planned ticks that have no run count too."""
+    """Unless only the newest runs count, the planned ticks that have no run do too."""
     runs = PeriodWait(queries, wait, workflow, task)
     found = runs.look()
-    if found.outcome != "done" or wait.wait.tick != ALL:
+    if found.outcome != "done" or not waits_for_all(wait.wait):
         return found
+    period = Period(runs.period.first, runs.period.last)
+    need = need_of_period(wait.wait, period, read_upstream(queries, workflow.name))
     strict = _StrictWait(queries, wait, workflow, task)
-    planned = strict.look_between(runs.period.first - 1, runs.period.last, "the period")
-    return planned if planned and planned.reason else found
+    planned = strict.look_between(need.first - 1, need.last, "the period")
+    return (planned if planned and planned.reason else found)._replace(need=need)
 
 
 class _StrictWait:
@@ -102,6 +106,7 @@ class _StrictWait:
             planned = self._history.used_before(self._wait.workflow, self._wait.tick, before)
         if planned is not None and self._replaces(planned, tick):
             tick = planned
+        tick = self._history.date_of(tick)
         return self._needing(self._look_at_tick(tick, before, is_first=planned is None), tick, tick)
 
     def _needing(self, found: Awaited, first: int, last: int) -> Awaited:
@@ -122,21 +127,24 @@ class _StrictWait:
         if start is None:
             text = "`tick: all` needs a window, but this run has no previous tick"
             return Awaited("fail", f"{text}: give its workflow a schedule")
-        return self.look_between(start, end, "this run's window")
+        return self.look_between(min(start, end), max(start, end), "this run's window")
 
     def look_between(self, start: int, end: int, where: str) -> Awaited | None:
         """Looks at every tick after `start`, up to `end`. Returns None if there is none."""
         ticks = self._history.planned_between(start + 1, end, MAX_TICKS + 1)
         if len(ticks) > MAX_TICKS:
             text = f"{self._name} has more than {MAX_TICKS:,} ticks in {where}"
-            return Awaited("fail", f"{text}, which is the limit for `tick: all`")
+            return Awaited("fail", f"{text}, which is the most that a task can wait for")
         if not ticks:
             return None
         found, done = Awaited("done"), self._history.surely_done(start + 1, end)
-        for tick in (tick for tick in ticks if tick not in done):
-            if self._history.is_caught_up(tick, end):
+        for tick in (self._history.date_of(tick) for tick in ticks if tick not in done):
+            if self._history.is_made_up_for(tick):
                 continue
-            one = self._look_at_tick(tick, tick + 1, is_first=False)
+            if self._history.is_dispensable(tick) and not self._wait.wait.allow_missing:
+                one = Awaited("later", f"for a run that makes up for {self._describe(tick)}")
+            else:
+                one = self._look_at_tick(tick, tick + 1, is_first=False)
             if one.outcome != "done":
                 return self._needing(one, start + 1, end)
             found = found if found.reason else one

@@ -16,7 +16,6 @@ from grampus.domain.lineage import MAX_RUNS, MAX_TASKS, Relation, SourceRun, Sou
 from grampus.domain.model import ModelOrigin
 from grampus.domain.note_path import HOME, area_of
 from grampus.domain.schedules.awaited_tick import awaited_tick
-from grampus.domain.schedules.following import period_of
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.workflow import Notebook, Wait
@@ -33,6 +32,7 @@ from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import find_window, newest_version
 from grampus.ledger.runs.views import AS_IN_RUN
+from grampus.ledger.succeeded_ticks.upstreams import read_follower_needs
 
 _RUN = """
 SELECT r.workflow, r.version, r.created, r.request, o.commit_id, o.branch, o.dirty FROM run r
@@ -328,11 +328,8 @@ class _Run:
         if self._request.startswith("after:"):
             name, _, tick = self._request.removeprefix("after:").rpartition(":")
             if schedule := schedules_of(self._graph.workflow).get(name):
-                first = last = int(tick)
-                if schedule.per is not None:
-                    first, last = period_of(schedule, first)
-                for target in schedule.after:
-                    yield from self._succeeded(target, first, last, source.created)
+                for need in read_follower_needs(self._queries, schedule, int(tick)):
+                    yield from self._succeeded(*need, source.created)
 
     def _succeeded(self, target: str, first: int, last: int, by: int) -> Iterator[_Link]:
         workflow, _, task = target.partition("/")

@@ -49,6 +49,12 @@ class CloseLink(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     last: int
 
 
+class CloseLinks(CloseLink, frozen=True, tag="close-links"):
+    """For a run that has used other ticks of some of the workflows that it follows."""
+
+    others: dict[str, tuple[int, int]]
+
+
 class FillLinks(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="fill-links"):
     """Records the links of the runs from before this version whose `seq` is at least `reached` and
     less than `below`. Compare-and-set on `below`. With a `reached` of 0, that work is done."""
@@ -74,4 +80,4 @@ class AcceptDates(
     overruled: tuple[tuple[int, str], ...]
 
 
-LinkCommand = LinkWait | CloseLink | FillLinks | AcceptDates
+LinkCommand = LinkWait | CloseLink | CloseLinks | FillLinks | AcceptDates

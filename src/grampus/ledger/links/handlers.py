@@ -7,10 +7,12 @@ from msgspec.structs import replace
 from grampus.domain.schedules.outdated import PARTITIONS
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.ledger.airflow.commands import DeclareEnding
+from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.datasets.turns import queue_after_period
 from grampus.ledger.links.commands import (
     AcceptDates,
     CloseLink,
+    CloseLinks,
     EarlierLink,
     FillLinks,
     FoundLink,
@@ -115,6 +117,15 @@ def close_link(tx: RunTransaction, command: CloseLink) -> None:
     queue_after_period(tx, command.at, command.run)
 
 
+def close_links(tx: RunTransaction, command: CloseLinks) -> None:
+    tx.db.executemany(
+        "UPDATE run_link SET first = ?, last = ?, open = ''"
+        " WHERE run = ? AND used = ? AND open != ''",
+        [(*ticks, command.run, name) for name, ticks in command.others.items()],
+    )
+    close_link(tx, command)
+
+
 def _keep_if_newest(tx: RunTransaction, run: str) -> None:
     """Gives a tick the links of a run that has succeeded already, unless a later one has too."""
     key = tx.db.one("SELECT workflow, tick, schedule FROM run_tick WHERE run = ?", (run,))
@@ -195,6 +206,7 @@ def accept_dates(tx: RunTransaction, command: AcceptDates) -> None:
         )
 
 
+PERIOD_LINKS = Subject(since=DATES_VERSION, commands={CloseLinks: close_links})
 LINKS = Subject(
     commands={
         LinkWait: link_wait,

@@ -6,12 +6,12 @@ import zoneinfo
 from collections.abc import Iterator
 from contextlib import suppress
 
-from grampus.domain.schedules.needs import needs_of_follower
 from grampus.domain.schedules.schedule_names import find_schedule
 from grampus.domain.templates.references import TemplateError
 from grampus.errors import InvalidInput
-from grampus.ledger.links.commands import CloseLink
+from grampus.ledger.links.commands import CloseLink, CloseLinks
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.succeeded_ticks.upstreams import read_follower_needs
 
 #: A run in an unknown time zone, or with a shift that is out of range, gets no links.
 NOT_COMPUTABLE = (zoneinfo.ZoneInfoNotFoundError, InvalidInput, TemplateError)
@@ -28,6 +28,9 @@ def close_periods(queries: RunQueries, now: int) -> Iterator[CloseLink]:
         graph = queries.graph(workflow, version)
         schedule = None if graph is None else find_schedule(graph.workflow, name)
         with suppress(*NOT_COMPUTABLE):  # Another leader may know the time zone.
-            needs = [] if schedule is None else needs_of_follower(schedule, tick)
+            needs = [] if schedule is None else read_follower_needs(queries, schedule, tick)
             first, last = needs[0][1:] if needs else (tick, tick)
-            yield CloseLink(now, run, first, last)
+            if others := {x.name: (x.first, x.last) for x in needs if x[1:] != (first, last)}:
+                yield CloseLinks(now, run, first, last, others)
+            else:
+                yield CloseLink(now, run, first, last)

@@ -10,7 +10,6 @@ from contextlib import suppress
 from functools import partial
 
 from grampus.domain.schedules.awaited_tick import awaited_tick
-from grampus.domain.schedules.needs import needs_of_follower
 from grampus.domain.schedules.schedule_names import find_schedule, workflow_of
 from grampus.domain.workflow import Wait, Workflow
 from grampus.ledger.links.commands import EarlierLink, FillLinks, FoundLink
@@ -19,6 +18,7 @@ from grampus.ledger.migrations.earlier_changes import judge_link
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version, read_window
+from grampus.ledger.succeeded_ticks.upstreams import read_follower_needs
 
 #: One command takes no further run once it has so many links.
 MAX_LINKS = 500
@@ -60,7 +60,8 @@ def _find_links(queries: RunQueries, run: str, graph: Graph, tick: int) -> Itera
     db, workflow = queries.database, graph.workflow
     planned = db.one("SELECT schedule FROM run_tick WHERE run = ?", (run,))
     if planned and (schedule := find_schedule(workflow, planned[0] or workflow.name)):
-        yield from (FoundLink(run, None, *need) for need in needs_of_follower(schedule, tick))
+        needs = read_follower_needs(queries, schedule, tick)
+        yield from (FoundLink(run, None, *need) for need in needs)
     for reader, other, task, read in db.query(_AIRFLOW_INPUTS, (run,)) if graph.is_airflow else ():
         if reader in graph.index:
             used = f"{other}/{task}" if task else other

@@ -22,6 +22,7 @@ from grampus.domain.definition.feature_versions import (
     LATEST_VERSION,
     PARTIAL_VERSION,
     PARTITION_VERSION,
+    PERIOD_VERSION,
 )
 from grampus.domain.definition.polling import poll_interval
 from grampus.domain.definition.requirements import environment_key
@@ -364,8 +365,15 @@ class Graph:
                 known = max(known, PARTITION_VERSION)
             if self.workflow.data_rules:
                 known = max(known, DATA_RULES_VERSION)
+            if self._has_periods:
+                known = max(known, PERIOD_VERSION)
             self._definitions[index] = known
         return known
+
+    @cached_property
+    def _has_periods(self) -> bool:
+        schedules = filter(None, (self.workflow.schedule, *self.workflow.schedules.values()))
+        return any(each.per and each.tick_rules for each in schedules)
 
     @cached_property
     def _has_engines(self) -> bool:

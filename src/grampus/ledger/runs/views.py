@@ -441,6 +441,8 @@ class ScheduleView(Struct, frozen=True, kw_only=True):
     #: When its own pause, and that of its workflow, end by themselves.
     paused_until: int | None = None
     workflow_paused_until: int | None = None
+    #: The `TickUse` whose dates queue and catch up by default, or None.
+    dates: tuple[int, bool, bool] | None = None
 
     def pause_ends(self) -> list[int | None]:
         """Returns the end of its own pause and of its workflow's. None is a pause without one."""

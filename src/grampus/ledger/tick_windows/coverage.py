@@ -32,7 +32,7 @@ WITH RECURSIVE line (id) AS (
 ) UPDATE run_coverage SET start = covered WHERE run IN line AND covered IS NOT NULL
 """
 _MARK_CAUGHT_UP = """
-UPDATE tick_window SET has_caught_up = 1 WHERE schedule = ? AND tick = ? AND start > ?
+UPDATE tick_window SET has_caught_up = 1 WHERE schedule = ? AND tick = ? AND min(start, tick) > ?
 """
 #: A rerun may reuse the sub-run that has loaded from `tick.covered`.
 _HAS_SOURCE_LOADED = """
@@ -53,7 +53,7 @@ def on_tick_run(tx: RunTransaction, event: RunSubmitted, tick: int) -> None:
         rows.forget_oldest(tx.db, schedule)
         rows.record_window(tx.db, rows.Tick(schedule, tick, event.workflow, event.version), start)
     sql = "INSERT INTO run_coverage (run, schedule, start) VALUES (?, ?, ?)"
-    tx.db.execute(sql, (event.run, schedule, start))
+    tx.db.execute(sql, (event.run, schedule, start and min(start, tick)))
 
 
 def on_started(tx: RunTransaction, event: RunStarted) -> None:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from grampus.domain.schedules.planned_ticks import previous_tick
 from grampus.domain.schedules.schedule_names import find_schedule
+from grampus.domain.schedules.tick_use import TickUse
 from grampus.domain.schedules.window import Window, own_window, tick_sources
 from grampus.domain.schedules.window_starts import has_same_ticks, has_tick, is_next
 from grampus.domain.workflow import Schedule, Workflow
@@ -21,6 +22,7 @@ from grampus.ledger.tick_windows.succession import kept_version
 #: The search for a planned tick passes over at most so many times that users have chosen.
 _MAX_UNPLANNED = 100
 _ROWS = "SELECT tick, workflow, version, start, was_due FROM tick_window WHERE schedule = ?"
+_OUTCOME = "SELECT outcome FROM tick WHERE workflow = ? AND tick = ?"
 
 
 class _Row(NamedTuple):
@@ -67,6 +69,8 @@ class WindowHistory:
     def for_backfill(self, *, is_first: bool, repeats_all: bool) -> Window:
         """The ticks of a backfill meet each other, so only its earliest looks further back. One
         that `repeats_all` under a changed schedule splits its time again, without shortening it."""
+        if self._window.is_period:
+            return self._window
         own = self._own()
         if own is None:
             return self.for_user() if is_first else self._of_followed() or self._window
@@ -79,11 +83,27 @@ class WindowHistory:
 
     def for_user(self) -> Window:
         window, own = self._window, self._own()
+        if window.is_period:
+            return window
         if own is not None and own.start is not None:
             return replace(window, start=own.start)
         if own is not None and (ticks := self._ticks_of(own)):
             return replace(window, start=previous_tick(ticks, window.end))
         return self._of_followed() or self._after_change() or window
+
+    def find_same_date(self, use: TickUse) -> int | None:
+        """Returns the date of an earlier definition that this one would repeat, as when a daily
+        load is moved to later in the day."""
+        window, last = self._window, self._last_planned()
+        if last is None or not use.looks_same(last.tick, window.end, window.tz):
+            return None
+        old, new = self._ticks_of(last), self._ticks_in(self._workflow, window.end)
+        if not (old and new) or has_tick(new, last.tick) or not use.is_date(old, last.tick):
+            return None
+        # The last tick of a poller brings what the earlier ones of its day couldn't.
+        is_only = not use.looks_same(previous_tick(new, window.end) or 0, window.end, window.tz)
+        outcome = self._queries.database.value(_OUTCOME, (window.schedule, last.tick))
+        return last.tick if is_only and outcome == "run" else None
 
     def _of_followed(self) -> Window | None:
         """A follower works on the window that the followed workflow had."""

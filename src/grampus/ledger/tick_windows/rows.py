@@ -2,6 +2,8 @@
 
 Coverage begins with the window of the first tick that gets a run. A later backfill of earlier dates
 has a beginning of its own, so it never sends the present ticks back in time.
+
+`start` is that of `Window`, so the window of a follower with `per` ends there.
 """
 
 from __future__ import annotations
@@ -15,6 +17,7 @@ from grampus.storage.sqlite import Database
 MAX_TICKS = 10_000
 NO_END = 2**62
 _ROW = "schedule = ?1 AND tick = ?2"
+_BEGIN, _END = "min(coalesce(start, tick), tick)", "max(coalesce(start, tick), tick)"
 _WITH_REACH = (
     "FROM tick_window INDEXED BY tick_window_reach WHERE reach IS NOT NULL AND schedule = ?1"
 )
@@ -73,7 +76,7 @@ def record_window(db: Database, tick: Tick, start: int | None) -> None:
 def _begin_if_first(db: Database, schedule: str, tick: int) -> None:
     key = schedule, tick
     if covered_before(db, *key) is None:
-        db.execute(f"UPDATE tick_window SET reach = coalesce(reach, start, tick) WHERE {_ROW}", key)
+        db.execute(f"UPDATE tick_window SET reach = coalesce(reach, {_BEGIN}) WHERE {_ROW}", key)
 
 
 def record_success(db: Database, schedule: str, tick: int, loaded_from: int | None) -> None:
@@ -103,17 +106,17 @@ def _extend(db: Database, schedule: str, first: int, last: int) -> None:
     """Extends the coverage over new successes, and the later ones that a gap has kept apart."""
     reach, unbroken = covered_before(db, schedule, first), []
     end = db.value(f"SELECT min(tick) {_WITH_REACH} AND tick > ?2", (schedule, last))
-    for tick, loaded_from, own_reach in db.query(
-        "SELECT tick, loaded_from, reach FROM tick_window WHERE schedule = ? AND tick >= ?"
+    for tick, loaded_until, loaded_from, own_reach in db.query(
+        f"SELECT tick, {_END}, loaded_from, reach FROM tick_window WHERE schedule = ? AND tick >= ?"
         " AND tick < ? AND coalesce(loaded_from, reach) IS NOT NULL ORDER BY tick",
         (schedule, first, NO_END if end is None else end),
     ):
         if loaded_from is None:
             reach = own_reach
         elif own_reach is not None or (reach is not None and loaded_from <= reach):
-            reach = tick
+            reach = loaded_until
             unbroken.append((schedule, tick))
-    db.executemany(f"UPDATE tick_window SET reach = tick WHERE {_ROW}", unbroken)
+    db.executemany(f"UPDATE tick_window SET reach = {_END} WHERE {_ROW}", unbroken)
 
 
 def forget_oldest(db: Database, schedule: str) -> None:

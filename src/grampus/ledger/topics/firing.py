@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from grampus.domain.schedules.schedule_names import find_schedule, workflow_of
+from grampus.domain.schedules.tick_rules import overlap_of
 from grampus.domain.workflow import Schedule, ScheduleOverlap
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.rows.event_rows import (
@@ -110,7 +111,7 @@ def _decide(
         return Outcome("paused", f"schedule paused by {paused_by}")
     if command.params is None:
         return Outcome(command.outcome, command.reason)
-    if waiting.group and (outcome := _apply_overlap(tx, command, waiting, definition.overlap)):
+    if waiting.group and (outcome := _apply_overlap(tx, command, waiting, overlap_of(definition))):
         return outcome
     tick = _free_tick(tx, schedule, waiting.received) if definition.followers else waiting.received
     submit = SubmitRun(

@@ -9,6 +9,7 @@ from grampus.ledger.backfills.commands import FireBackfill
 from grampus.ledger.dates.commands import AcceptTicks
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.runs.commands import FireTick, SubmitRun
+from grampus.ledger.runs.date_commands import FireDate
 from grampus.ledger.runs.flow_commands import DecideTasks, SubmitPart
 
 
@@ -54,7 +55,7 @@ class AcceptWindows(AcceptTicks, frozen=True, tag="accept-windows"):
     start: int | None = None
 
 
-WindowCommand = WithWindows | FireTickWindow | FireBackfillWindow | AcceptWindows
+WindowCommand = WithWindows | FireTickWindow | FireDate | FireBackfillWindow | AcceptWindows
 
 
 def with_window(command: SubmitRun | SubmitPart | FireFollower, window: Window) -> WithWindows:

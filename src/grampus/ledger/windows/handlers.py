@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.commands import FireBackfill
 from grampus.ledger.backfills.selection import LIVE
 from grampus.ledger.backfills.ticks import tick_results
@@ -11,6 +12,7 @@ from grampus.ledger.dates.commands import AcceptTicks
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import FireTick
+from grampus.ledger.runs.date_commands import FireDate
 from grampus.ledger.runs.events import RunSubmitted
 from grampus.ledger.subject import Handlers, Subject
 from grampus.ledger.tick_windows import rows
@@ -46,7 +48,7 @@ def apply_with_windows(handlers: Handlers, tx: RunTransaction, command: WithWind
 
 
 def fire_with_window(
-    handlers: Handlers, tx: RunTransaction, command: FireTickWindow | FireBackfillWindow
+    handlers: Handlers, tx: RunTransaction, command: FireTickWindow | FireDate | FireBackfillWindow
 ) -> object:
     before, window = len(tx.batch.events), command.window
     tx.new_window = window
@@ -81,4 +83,5 @@ TICK_WINDOWS = Subject(
         AcceptWindows: accept_windows,
     },
 )
+FIRED_DATES = Subject(since=DATES_VERSION, contains={FireDate: fire_with_window})
 WINDOWS = Subject(contains={WithWindows: apply_with_windows})

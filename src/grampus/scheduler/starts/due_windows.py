@@ -1,4 +1,5 @@
-"""Gives the ticks that are due their windows, so that each begins where the last one has ended."""
+"""Gives the ticks that are due their windows, so that each begins where the last one has ended, and
+says which of them are dates."""
 
 from __future__ import annotations
 
@@ -7,9 +8,12 @@ from collections.abc import Sequence
 from msgspec.structs import asdict, replace
 
 from grampus.domain.schedules.schedule_names import schedules_of, workflow_of
+from grampus.domain.schedules.tick_names import describe_repeat
 from grampus.domain.schedules.window import own_window
 from grampus.ledger.runs.commands import FireTick
+from grampus.ledger.runs.date_commands import FireDate
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.tick_uses import read_needed_dates
 from grampus.ledger.tick_windows.queries import WindowHistory, keeps_windows
 from grampus.ledger.windows.commands import FireTickWindow
 from grampus.scheduler.core.starts.schedules import ScheduleCommand
@@ -36,9 +40,15 @@ def _with_window(queries: RunQueries, command: FireTick, *, is_first: bool) -> F
         return command
     workflow = graph.workflow
     usual = own_window(workflow, command.tick, command.workflow)
-    window = WindowHistory(queries, workflow, usual).for_schedule() if is_first else usual
+    history = WindowHistory(queries, workflow, usual)
+    window = history.for_schedule() if is_first else usual
+    schedule = schedules_of(workflow)[command.workflow]
     if window != usual:
-        schedule = schedules_of(workflow)[command.workflow]
         params, reason = resolve_window(workflow.params, schedule, window)
         command = replace(command, params=params, reason=reason)
+    dates = read_needed_dates(queries.database, queries.graph, command.workflow, schedule)
+    if dates.is_date(schedule, command.tick):
+        same = history.find_same_date(dates) if is_first else None
+        repeats = "" if same is None else describe_repeat(workflow.name, same, window.tz)
+        return FireDate(**asdict(command), window=window, repeats=repeats)
     return FireTickWindow(**asdict(command), window=window)

@@ -102,10 +102,11 @@ def next_commands(
         return []
     params, definition = plan.view.params, plan.view.schedule
     commands = follow(
-        now, epoch, plan, lambda step: resolve_window(params, definition, windows[step.revision])
+        now, epoch, plan, lambda step: resolve_window(params, definition, windows[step])
     )
+    known = {(step.revision, step.tick): window for step, window in windows.items()}
     return [
-        with_window(each, windows[each.revision]) if each.revision in windows else each
+        with_window(each, window) if (window := known.get((each.revision, each.tick))) else each
         for each in commands
     ]
 

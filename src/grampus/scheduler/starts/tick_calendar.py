@@ -17,6 +17,7 @@ from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.schedules.planned_ticks import previous_tick
 from grampus.domain.schedules.schedule import is_time_zone, next_tick, ticks_between, utc_offset
 from grampus.domain.schedules.schedule_params import start_params
+from grampus.domain.schedules.tick_use import Grain, TickUse
 from grampus.domain.schedules.window import Window
 from grampus.domain.workflow import Param, Schedule
 from grampus.errors import InvalidInput
@@ -55,6 +56,11 @@ class TickCalendar:
         self, schedule: Schedule, first: int, until: int, limit: int
     ) -> tuple[int, tuple[int, ...]]:
         return ticks_between(schedule, first, until, limit)
+
+    def dates(self, view: ScheduleView, first: int, until: int, limit: int) -> Sequence[int]:
+        assert view.dates is not None
+        grain, *others = view.dates
+        return TickUse(Grain(grain), *others).newest_dates(view.schedule, first, until, limit)
 
     def offset(self, tz: str, ms: int) -> int:
         return utc_offset(tz, ms)

@@ -46,6 +46,8 @@ class Timing:
     name: str | None = None
     overlap_by: str | None = None
     followers: bool | None = None
+    postpone: bool | None = None
+    newest: bool | None = None
 
     def fields(self) -> dict[str, Any]:
         """Returns all fields by name, without the name of the schedule."""
@@ -64,6 +66,7 @@ def cron(
     start: str | None = None,
     end: str | None = None,
     not_on: str | Sequence[str] | None = None,
+    postpone: bool | None = None,
     params: Mapping[str, Any] | None = None,
     paused: bool | None = None,
     name: str | None = None,
@@ -76,14 +79,16 @@ def cron(
 
     `line`: the cron expression: minute, hour, day of month, month and weekday.
     `tz`: the time zone for the expression, `start` and `end`. Default: "UTC".
-    `missed`: which ticks to catch up on after an outage: the "latest" (default), "none", or "all"
-        (up to 100).
-    `overlap`: what a tick does while another run is active. "skip" (default) starts no run, "queue"
-        starts it afterwards, "cancel_old" cancels the active run first, and "allow" starts it right
-        away. "latest" is like "queue", but only the newest tick waits.
+    `missed`: which ticks to catch up on after an outage: the "latest", "none", or "all" (up to
+        100). Default: "all" if the workflow uses its tick, otherwise "latest".
+    `overlap`: what a tick does while another run is active. "skip" starts no run, "queue" starts it
+        afterwards, "cancel_old" cancels the active run first, and "allow" starts it right away.
+        "latest" is like "queue", but only the newest tick waits. Default: "queue" if the workflow
+        uses its tick, otherwise "skip".
     `start`, `end`: the earliest and latest time for a tick, as ISO dates or datetimes such as
         "2026-01-31".
-    `not_on`: dates to skip, such as ["2026-12-25"].
+    `not_on`: dates or weekdays to skip, such as ["sat", "sun", "2026-12-25"].
+    `postpone`: True moves the ticks of those days to the next allowed day.
     `params`: the run's params. Templates in them can use `tick`, the scheduled time.
     `paused`: the schedule is paused when you first publish it, until you resume it.
     `name`: names the schedule if a workflow has several. Each has its own params, and can be paused
@@ -97,7 +102,7 @@ def cron(
     """
     return Timing(
         cron=line, tz=tz, missed=missed, overlap=overlap, start=start, end=end, not_on=not_on,
-        params=params, paused=paused, name=name,
+        postpone=postpone, params=params, paused=paused, name=name,
     )  # fmt: skip
 
 
@@ -122,7 +127,7 @@ def every(
     `interval`: seconds, or a string such as "90s", "15m" or "1h30m". Intervals are counted from
         `start`, or from 1970-01-01 if you omit it.
 
-    The other parameters are the same as for `cron`.
+    The other parameters are the same as for `cron`, except that `not_on` only takes dates.
     """
     return Timing(
         every=interval, tz=tz, missed=missed, overlap=overlap, start=start, end=end, not_on=not_on,
@@ -177,6 +182,7 @@ def on_event(
 def after(
     *workflows: str | Declared,
     per: str | None = None,
+    newest: bool = False,
     params: Mapping[str, Any] | None = None,
     overlap: str | None = None,
     tz: str | None = None,
@@ -192,7 +198,8 @@ def after(
         succeeds starts a run with the same tick. Unscheduled runs don't trigger anything.
     `per`: "hour", "day", "week" or "month", for several workflows. One run starts for each period
         in which they all have scheduled ticks and all those ticks have succeeded. Its tick is the
-        start of the period.
+        start of the period, and its window is the period.
+    `newest`: with `per`, only the last tick of the period has to succeed.
     `params`: the run's params. Templates in them can use `tick`.
     `overlap`: what happens while another run is active. "queue" (default) starts the next run
         afterwards, "allow" starts it right away, and "cancel_old" cancels the active run first.
@@ -203,7 +210,7 @@ def after(
     names = [each if isinstance(each, str) else each.name for each in workflows]
     return Timing(
         after=names, per=per, params=params, overlap=overlap, tz=tz,
-        order_only=order_only or None, name=name,
+        order_only=order_only or None, newest=newest or None, name=name,
     )  # fmt: skip
 
 

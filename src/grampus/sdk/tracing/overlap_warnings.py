@@ -7,6 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterator, Mapping
 
+from grampus.domain.flow.used_ticks import use_in, use_in_definition
+from grampus.domain.schedules.tick_rules import overlap_of
+from grampus.domain.schedules.tick_use import combine
 from grampus.domain.workflow import Schedule, Workflow
 from grampus.sdk.notices import WarningNote
 from grampus.sdk.tracing.field_reader import FieldReader
@@ -54,9 +57,12 @@ def _find(
         if limit is not None and overlap == "skip" and not _is_planned(schedule):
             text = f"drops the {starts} that arrive at the limit of `max_active_runs`"
             yield "overlap", f"{text}. To run them later, write {spell('overlap', 'queue')}"
-        if wanted := _find_wanted(workflow, has_overlap, schedule, place in chosen):
+        use = combine([use_in_definition(workflow), use_in(schedule.params)])
+        own = overlap_of(schedule, is_date=use.needs_its_dates or schedule.missed == "all")
+        wanted = _find_wanted(workflow, has_overlap, schedule, place in chosen)
+        if wanted and wanted != own:
             field = "overlap" if has_overlap and wanted == overlap else "max_active_runs"
-            effect = _EFFECTS[schedule.overlap]
+            effect = _EFFECTS[own]
             text = f"doesn't apply to the {starts} of its schedule, which {effect}"
             yield field, f"{text}. To change that, write {spell('overlap', wanted)} in `{place}`"
 

@@ -38,9 +38,11 @@ FIELDS: dict[str, Convert] = {
     "order_only": boolean,
     "overlap_by": text,
     "followers": boolean,
+    "postpone": boolean,
+    "newest": boolean,
 }
 #: These were valid names for a schedule before they became fields.
-_LATER_FIELDS = {"paused", "order_only", "overlap_by", "followers"}
+_LATER_FIELDS = {"paused", "order_only", "overlap_by", "followers", "postpone", "newest"}
 _FIELD_NAMES = FIELDS.keys() - _LATER_FIELDS
 _ALLOWED = "a cron line, or " + ", ".join(FIELDS)
 _IN_EACH = "several schedules cannot share fields: repeat it in each of them"

@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.schedules.schedule import is_planned, next_tick, ticks_between
+from grampus.domain.schedules.tick_rules import missed_of
 from grampus.ledger.access.queries import read_table
 from grampus.ledger.apply_versions import HELD_USER_VERSION
 from grampus.ledger.commands import RaiseVersion
@@ -124,7 +125,8 @@ def _due_ticks(view: ScheduleView, now: int) -> DueTicks | None:
         return None
     later, newest = ticks_between(schedule, first + 1, now, 1)
     last = newest[0] if newest else first
-    return DueTicks(view.workflow, 1 + later, _time(first), _time(last), schedule.missed)
+    missed = missed_of(schedule, is_date=view.dates is not None)
+    return DueTicks(view.workflow, 1 + later, _time(first), _time(last), missed)
 
 
 def _time(ms: int) -> datetime:

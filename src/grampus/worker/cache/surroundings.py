@@ -91,6 +91,7 @@ def _facts(invocation: Invocation) -> dict[str, object]:
         **{f"context().{name}": getattr(invocation, name) for name in fields},
         "context().tick": (invocation.tick, invocation.tz),
         "context().tick_start": (invocation.tick_start or invocation.tick, invocation.tz),
+        "context().tick_end": (max(invocation.tick_start or 0, invocation.tick), invocation.tz),
         "context().__dict__": invocation.fencing_token,
         **identity_variables(invocation),
         "GRAMPUS_SPEC": invocation.fencing_token,

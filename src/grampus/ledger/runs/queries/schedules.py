@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
@@ -12,6 +13,7 @@ from grampus.domain.workflow import Schedule
 from grampus.ledger.runs.dag_rows import count_room, read_last_run
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.workflows import read_pause_end
+from grampus.ledger.runs.tick_uses import read_needed_dates
 from grampus.ledger.runs.views import DagScheduleView, ScheduleView, TickView
 from grampus.storage.sqlite import Database
 
@@ -106,6 +108,7 @@ def _view(db: Database, graphs: GraphCache, row: tuple[Any, ...]) -> ScheduleVie
     assert schedule is not None
     read = read_ticks if schedule.event is None else read_event_starts
     newest = read(db, name, 1, None)
+    dates = read_needed_dates(db, partial(graphs.get, db), name, schedule)
     dag = None
     if airflow := graph.workflow.airflow_rules:
         last, room = read_last_run(db, name), count_room(db, name)
@@ -116,6 +119,7 @@ def _view(db: Database, graphs: GraphCache, row: tuple[Any, ...]) -> ScheduleVie
         workflow_paused=bool(workflow_paused), next_tick=next_tick, since=since,
         last=newest[0] if newest else None, deadline=graph.workflow.deadline, revision=revision,
         dag=dag, kept=_count_kept(db, name, schedule),
+        dates=dates if dates.is_dated else None,
         paused_until=read_pause_end(db, "schedule", name) if paused else None,
         workflow_paused_until=(
             read_pause_end(db, "workflow", workflow_of(name)) if workflow_paused else None

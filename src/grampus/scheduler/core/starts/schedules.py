@@ -4,8 +4,9 @@
 
 - A tick that is overdue by at most `ON_TIME_MS` is on time. Every tick on time is fired.
 - If the oldest due tick is later, the option `missed` of the schedule decides: `latest` fires the
-  newest due tick, `all` the newest `MAX_CATCH_UP_TICKS`, and `none` only ticks on time. All others
-  are recorded in one row.
+  newest due tick, `all` the newest `MAX_CATCH_UP_TICKS`, and `none` only ticks on time. Without the
+  option, the newest tick is fired, and the dates of a workflow that needs them (`TickUse`). Each
+  stretch of other ticks is recorded in one row.
 - Ticks of a paused schedule are recorded as they become due.
 - An Airflow DAG loses no tick to a pause: they stay due. With `missed: all`, it then gets every
   run, the oldest first, as its queue has room. Otherwise it gets the newest one.
@@ -64,6 +65,10 @@ class Calendar(Protocol):
         in ascending order."""
         ...
 
+    def dates(self, view: ScheduleView, first: int, until: int, limit: int) -> Sequence[int]:
+        """Returns the newest `limit` of those ticks that are dates."""
+        ...
+
     def params(self, view: ScheduleView, tick: int) -> tuple[bytes | None, str]:
         """Returns the params of the run for a tick as JSON, or None and the reason why they cannot
         be resolved."""
@@ -99,7 +104,8 @@ class ScheduleDecisions(Struct, frozen=True):
 
 
 class _Entry:
-    def __init__(self, view: ScheduleView) -> None:
+    def __init__(self, view: ScheduleView, now: int) -> None:
+        self.loaded_at = now
         self.version = view.version
         self.view = view
         self.next_tick = view.next_tick
@@ -135,7 +141,7 @@ class ScheduleCore:
         """Handles all inputs, then decides. `now` is the wall time in ms. While `clock_doubted`,
         nothing is proposed, because everything depends on the time."""
         for event in inputs:
-            self._handle_input(event)
+            self._handle_input(now, event)
         commands: list[ScheduleCommand] = []
         if not (clock_doubted or self._leadership_lost):
             self._plan_new_versions(now, commands)
@@ -162,10 +168,10 @@ class ScheduleCore:
 
     # -- inputs ---------------------------------------------------------------------------------
 
-    def _handle_input(self, event: AnyEvent | ScheduleLoaded | TickRefused) -> None:
+    def _handle_input(self, now: int, event: AnyEvent | ScheduleLoaded | TickRefused) -> None:
         match event:
             case ScheduleLoaded():
-                self._on_schedule_loaded(event)
+                self._on_schedule_loaded(now, event)
             case TickRefused():
                 self._leadership_lost = self._leadership_lost or event.refusal.code == "stale-epoch"
                 self._schedules_to_reload[event.workflow] = None
@@ -185,7 +191,7 @@ class ScheduleCore:
             case Event():
                 pass  # events that do not concern schedules
 
-    def _on_schedule_loaded(self, event: ScheduleLoaded) -> None:
+    def _on_schedule_loaded(self, now: int, event: ScheduleLoaded) -> None:
         view = event.view
         if view is None:
             self._forget(event.workflow)
@@ -195,7 +201,7 @@ class ScheduleCore:
             # An event arrived after the schedule was read, so the view is outdated.
             self._schedules_to_reload[event.workflow] = None
             return
-        entry = self._entries[event.workflow] = _Entry(view)
+        entry = self._entries[event.workflow] = _Entry(view, now)
         self._names.setdefault(workflow_of(event.workflow), {})[event.workflow] = None
         if view.since is None:
             self._unplanned.pop(event.workflow, None)
@@ -268,6 +274,10 @@ class ScheduleCore:
                 commands += self._dag_commands(now, workflow, entry, tick, entry.view.dag.room)
                 entry.awaited_tick = -1
                 continue
+            if entry.view.schedule.tick_rules and max(tick, entry.loaded_at) < now - ON_TIME_MS:
+                # Its runs, or changes to other workflows, may have made it dated since.
+                self._hold(workflow)
+                continue
             made = self._due_commands(now, workflow, entry, tick)
             commands += made
             # Without a next tick, the schedule is read again when the event arrives.
@@ -284,20 +294,30 @@ class ScheduleCore:
             return [
                 self._skip_ticks(now, workflow, entry, first, newest[0], count, after, "paused")
             ]
-        late = first < now - ON_TIME_MS
-        count, ticks = self._due_ticks(
-            schedule, first, now, 1 if late and schedule.missed == "latest" else MAX_CATCH_UP_TICKS
-        )
-        if late and schedule.missed == "none":
-            ticks = tuple(tick for tick in ticks if tick >= now - ON_TIME_MS)
         commands: list[FireTick | SkipTicks] = []
-        if left_out := count - len(ticks):
-            until, following = (ticks[0] - 1, ticks[0]) if ticks else (now, after)
-            (last,) = self._due_ticks(schedule, first, until, 1)[1]
-            commands.append(
-                self._skip_ticks(now, workflow, entry, first, last, left_out, following, "missed")
-            )
-        return [*commands, *self._fire_ticks(now, workflow, entry, ticks, after)]
+        due: int | None = first
+        for tick in (*self._ticks_to_fire(now, entry.view, first), after):
+            if due is not None and due != tick:
+                count, (last,) = self._due_ticks(schedule, due, tick - 1 if tick else now, 1)
+                commands.append(
+                    self._skip_ticks(now, workflow, entry, due, last, count, tick, "missed")
+                )
+            if tick is not None and tick <= now:
+                due = self._calendar.after(schedule, tick)
+                commands += self._fire_ticks(now, workflow, entry, [tick], due)
+        return commands
+
+    def _ticks_to_fire(self, now: int, view: ScheduleView, first: int) -> Sequence[int]:
+        schedule, is_late = view.schedule, first < now - ON_TIME_MS
+        if is_late and schedule.missed in ("latest", None):
+            newest = self._due_ticks(schedule, first, now, 1)[1]
+            if schedule.missed == "latest" or view.dates is None:
+                return newest
+            return sorted({*self._calendar.dates(view, first, now, MAX_CATCH_UP_TICKS), *newest})
+        ticks = self._due_ticks(schedule, first, now, MAX_CATCH_UP_TICKS)[1]
+        if is_late and schedule.missed == "none":
+            return [tick for tick in ticks if tick >= now - ON_TIME_MS]
+        return ticks
 
     def _dag_commands(
         self, now: int, workflow: str, entry: _Entry, first: int, room: int

@@ -5,10 +5,12 @@ The reason in a tick's row begins with its part in the catch-up, so nothing else
 
 from __future__ import annotations
 
+from grampus.domain.schedules.tick_rules import missed_of, overlap_of
 from grampus.domain.workflow import Schedule
 from grampus.ledger.runs.apply.overlap import Overlapping
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import ON_TIME_MS, FireTick
+from grampus.ledger.runs.date_commands import FireDate
 
 CATCHING_UP, BEHIND = "catching up", "behind missed ticks"
 #: How many runs show whether a queue is getting shorter.
@@ -20,11 +22,13 @@ def part_in_catch_up(
 ) -> str:
     """Returns CATCHING_UP or BEHIND if the tick has to queue, or "" if `overlap` decides."""
     is_late = command.at - command.tick > ON_TIME_MS
-    if schedule.missed == "latest":
+    is_date = isinstance(command, FireDate)
+    missed = missed_of(schedule, is_date=is_date)
+    if missed == "latest":
         # The other values of `overlap` make room for the newest tick themselves.
-        could_be_skipped = schedule.overlap in ("skip", "allow")
+        could_be_skipped = overlap_of(schedule, is_date=is_date) in ("skip", "allow")
         return CATCHING_UP if could_be_skipped and (is_late or count_missed(tx, command)) else ""
-    if schedule.missed == "none":
+    if missed == "none":
         return ""
     if is_late or is_next_due(command):
         return CATCHING_UP

@@ -25,6 +25,7 @@ from grampus.domain.schedules.schedule_names import (
     schedules_of,
     workflow_of,
 )
+from grampus.domain.schedules.tick_rules import missed_of, overlap_of
 from grampus.domain.workflow import Schedule, Workflow
 from grampus.ledger.runs.apply.overlap import Overlapping, alone_of
 from grampus.ledger.runs.apply.progress import check_queue
@@ -48,6 +49,7 @@ from grampus.ledger.runs.commands import (
     SubmitRun,
 )
 from grampus.ledger.runs.dag_rows import NEVER_RESUMED, find_run_of_tick
+from grampus.ledger.runs.date_commands import FireDate
 from grampus.ledger.runs.events import SchedulePlanned, TickDone
 from grampus.ledger.runs.gate import run_limit
 
@@ -225,7 +227,8 @@ def skip_ticks(tx: RunTransaction, command: SkipTicks) -> str | Refusal:
             reason = f"workflow {workflow} is paused"
         elif not row.paused:
             schedule = _definition(tx, command.workflow, row.version)
-            reason = f"too late, and missed is {schedule.missed}"
+            is_by_use = schedule.tick_rules and schedule.missed is None
+            reason = "too late" if is_by_use else f"too late, and missed is {missed_of(schedule)}"
         outcome = Outcome(command.reason, reason)
         _record(
             tx, command.at, command.workflow, command.first, command.last, command.count, outcome
@@ -406,6 +409,8 @@ def _fire(tx: RunTransaction, command: FireTick, condition: str) -> Outcome:
         return Outcome("paused", f"workflow {workflow} is paused")
     if tx.db.one(_IS_ACCEPTED, (name, command.tick)):
         return Outcome("skipped", "it was done elsewhere")
+    if isinstance(command, FireDate) and command.repeats:
+        return Outcome("skipped", command.repeats)
     if (params := command.params) is None:
         return Outcome("failed", command.reason)
     request = f"schedule:{name}:{command.tick}"
@@ -417,7 +422,7 @@ def _fire(tx: RunTransaction, command: FireTick, condition: str) -> Outcome:
         return Outcome("run", "", command.run)
     schedule, others = _definition(tx, name, command.version), Overlapping(name, condition)
     is_dag = tx.graph(workflow, command.version).workflow.airflow_rules != 0
-    overlap, part = schedule.overlap, ""
+    overlap, part = overlap_of(schedule, is_date=isinstance(command, FireDate)), ""
     if not is_dag:
         part = part_in_catch_up(tx, command, schedule, others)
         if not part and overlap == "skip" and is_next_due(command):

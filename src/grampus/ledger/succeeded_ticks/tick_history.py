@@ -6,7 +6,7 @@ import datetime
 import heapq
 import zoneinfo
 from collections.abc import Iterator
-from functools import partial
+from functools import cached_property, partial
 from typing import NamedTuple
 
 from grampus.domain.run import RunState, TaskState
@@ -14,9 +14,10 @@ from grampus.domain.schedules.awaited_tick import newest_tick
 from grampus.domain.schedules.following import period_of
 from grampus.domain.schedules.needs import ticks_of
 from grampus.domain.schedules.planned_ticks import previous_tick
-from grampus.domain.schedules.schedule import is_planned, next_tick
+from grampus.domain.schedules.schedule import FIRST_TICK, is_planned, next_tick
 from grampus.domain.schedules.schedule_names import is_named, schedules_of
 from grampus.domain.schedules.tick_names import tick_argument
+from grampus.domain.schedules.tick_use import TickUse
 from grampus.domain.schedules.window import TickSource, tick_sources
 from grampus.domain.workflow import Workflow
 from grampus.ledger.runs.dataset_flow.drafts import is_unpublished
@@ -25,6 +26,7 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.succeeded_ticks.apply import last_deletion, name_in_data
 from grampus.ledger.succeeded_ticks.open_repairs import open_repairs
+from grampus.ledger.tick_windows.dated import covered_by, read_tick_use, same_date_as
 
 #: Maximum number of versions of a workflow that are searched for a tick which one of them planned.
 MAX_VERSIONS = 200
@@ -40,10 +42,7 @@ WHERE t.workflow = ?1 AND t.tick BETWEEN ?2 AND ?3 AND t.backfill = '' AND r.end
 UNION ALL SELECT 1 FROM data WHERE name = ?1 AND tick BETWEEN ?2 AND ?3 AND follows
 AND revision > (SELECT seen FROM follower WHERE schedule = ?4)
 """
-_CATCHES_UP = """
-SELECT 1 FROM tick_window
-WHERE schedule = ?1 AND tick > ?2 AND tick <= ?3 AND loaded_from < min(?2, start) LIMIT 1
-"""
+_IS_REPLACED = "SELECT 1 FROM run WHERE id = ? AND reason GLOB 'cancelled by overlap:*'"
 
 
 class TickRun(NamedTuple):
@@ -126,11 +125,45 @@ class TickHistory:
             return []
         return [each for each in planners if each not in succeeded | recorded]
 
-    def is_caught_up(self, tick: int, until: int) -> bool:
-        """Returns True if a later tick, up to `until`, has loaded this one from `tick.covered`."""
-        return all(
-            self._db.one(_CATCHES_UP, (schedule, tick, until)) for schedule in self.lacking(tick)
+    def is_caught_up(self, tick: int) -> bool:
+        """Returns True if a later tick has loaded this one from `tick.covered`."""
+        return all(covered_by(self._db, each, tick) is not None for each in self.lacking(tick))
+
+    def is_made_up_for(self, tick: int) -> bool:
+        """Returns True if another tick's success stands for this one."""
+        tick = self.date_of(tick)
+        return self.is_caught_up(tick) or (
+            self.is_dispensable(tick) and tick < self.newest_success()
         )
+
+    def is_dispensable(self, tick: int) -> bool:
+        """Returns True if the schedule itself has dropped a tick, and a later run does its work."""
+        lacking = self.lacking(tick)
+        sources = [each for each in self.sources if each.name in lacking]
+        if self._use.needs_its_dates and any(self._use.is_date(x.ticks, tick) for x in sources):
+            return False
+        if runs := self.runs(tick):
+            return self._db.one(_IS_REPLACED, (runs[0].id,)) is not None
+        outcomes = (self.outcome(schedule, tick) for schedule in lacking)
+        return all(each is not None and each[0] in ("skipped", "missed") for each in outcomes)
+
+    @cached_property
+    def _use(self) -> TickUse:
+        return read_tick_use(self._db, self._queries.graph, self._name)
+
+    def date_of(self, tick: int) -> int:
+        """Returns the tick itself, unless a moved schedule has skipped it for an earlier one."""
+        found = (same_date_as(self._db, schedule, tick) for schedule in self.schedules)
+        return next(filter(None, found), tick)
+
+    def newest_outcome(self) -> int:
+        sql = "SELECT max(tick) FROM tick WHERE workflow = ?"
+        found = (self._db.value(sql, (schedule,)) for schedule in self.schedules)
+        return max(filter(None, found), default=FIRST_TICK)
+
+    def newest_success(self) -> int:
+        newest = self._db.value("SELECT max(tick) FROM data WHERE name = ?", (self.target,))
+        return FIRST_TICK if newest is None else int(newest)
 
     def surely_done(self, first: int, last: int) -> set[int]:
         """Returns ticks for which `lacking` would return nothing. That takes one search for all."""
