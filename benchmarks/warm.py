@@ -3,6 +3,9 @@
 Cold starts, warm starts and `reuse` have a node each, one after the other. Each round also measures
 bare spawns of `sh -c true`. For comparison, the benchmark measures a fork of a Python process, and
 `python -c pass`, which is the lower limit of a cold start.
+
+First, it compares a pandas task that writes a dataset with one that doesn't. With `--datasets`, it
+stops after that.
 """
 
 from __future__ import annotations
@@ -12,6 +15,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from functools import partial
 from pathlib import Path
 
 from benchmarks.node import Running, pss_mib, running, tree
@@ -40,6 +44,24 @@ def fan_{wide}():
     for _ in range({wide}):
         nothing()
 """
+PANDAS_SOURCE = """\
+import pandas
+from grampus import task, workflow
+
+@task(reuse={reuse!r}, {option})
+def step():
+    pandas.DataFrame({{"n": range(100)}}).to_csv({path!r})
+
+@workflow
+def {name}():
+    step()
+"""
+#: The task's option and where it writes, by the name of its workflow.
+PANDAS_TASKS = {
+    "plain": ("", "/dev/null"),
+    "with_dataset": ('writes={"rows": "rows"}', "rows/rows.csv"),
+}
+PANDAS_ROUNDS = 9
 
 
 def workflows(folder: Path, kind: str, imports: str) -> Path:
@@ -74,7 +96,33 @@ def pythons(count: int) -> None:
         subprocess.run([sys.executable, "-c", "pass"], check=True)
 
 
+def compare_datasets() -> None:
+    """Runs one pandas task with a dataset and one without, in turns."""
+    print("a whole run of one pandas task")
+    for kind, reuse in (("cold", False), ("warm", False), ("warm", "run")):
+        with tempfile.TemporaryDirectory(prefix="grampus-bench-") as folder:
+            with running(warm=kind == "warm") as node:
+                for name, (option, path) in PANDAS_TASKS.items():
+                    file = Path(folder, name, f"{name}.py")
+                    file.parent.mkdir()
+                    text = PANDAS_SOURCE.format(name=name, reuse=reuse, option=option, path=path)
+                    file.write_text(text)
+                    node.client.apply(file)
+                rounds = [
+                    [timed(partial(run_to_end, node, name)) * 1e3 for name in PANDAS_TASKS]
+                    for _ in range(3 + PANDAS_ROUNDS)
+                ][3:]  # The first ones start the fork servers.
+        print(
+            f"  {kind}, reuse={reuse}: {spread([r[0] for r in rounds], 0)} ms without a dataset,"
+            f" {spread([r[1] for r in rounds], 0)} ms with one,"
+            f" ratio {spread([r[1] / r[0] for r in rounds])}"
+        )
+
+
 def main() -> None:
+    compare_datasets()
+    if "--datasets" in sys.argv:
+        return
     for imports in ("", "import numpy, pandas"):
         print(f"one node, 4 slots, no-op Python tasks; module imports {imports[7:] or 'nothing'}")
         with tempfile.TemporaryDirectory(prefix="grampus-bench-") as folder:

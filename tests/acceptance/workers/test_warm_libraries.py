@@ -3,6 +3,8 @@
 import gzip
 from pathlib import Path
 
+import pytest
+
 from tests.support.processes.node import Ground, until
 
 FLOW = """
@@ -65,6 +67,51 @@ def test_a_fork_imports_the_module_itself_and_flushes_what_it_leaves_open(tmp_pa
         until(has_forked_twice)
     assert not results[0]["fork"]
     assert len({each["draw"] for each in results}) == len(results)
+
+
+WITH_DATASET = """
+import gzip, os, sys
+from pathlib import Path
+
+import numpy
+from grampus import task, workflow
+
+OPEN = []
+FOUND = sorted(path.name for path in Path("rows").glob("*.gz"))
+
+@task(writes={"rows": "rows"}, reuse=REUSE)
+def add():
+    OPEN.append(gzip.open(f"rows/{len(FOUND)}.gz", "wt"))
+    OPEN[-1].write("never closed")
+    is_fork = "grampus.worker.warm_pool.libraries" in sys.modules
+    return {"fork": is_fork, "place": [os.getcwd(), __file__], "dlt": os.environ["DLT_DATA_DIR"]}
+
+@task(reads={"rows": "rows"}, reuse=REUSE)
+def read():
+    return [gzip.decompress(Path("rows", name).read_bytes()).decode() for name in FOUND]
+
+@workflow
+def flow():
+    add()
+    read()
+"""
+
+
+@pytest.mark.parametrize("reuse", [False, "run"])
+def test_a_task_with_a_dataset_starts_warm_and_at_the_path_of_a_cold_one(tmp_path, reuse):
+    ground, results = Ground(tmp_path), []
+    with ground.up(slots=1), ground.client() as client:
+        client.apply(ground.write("flow.py", WITH_DATASET.replace("REUSE", repr(reuse))))
+
+        def has_forked_twice():
+            run = client.start("flow", wait=True)
+            results.append(client.result(run, "add"))
+            assert client.result(run, "read") == ["never closed"] * len(results)
+            return sum(each["fork"] for each in results) == 2
+
+        until(has_forked_twice)
+    assert len({tuple(each["place"]) for each in results}) == 1
+    assert len({each["dlt"] for each in results}) == len(results)
 
 
 SLOW = """

@@ -168,7 +168,7 @@ def test_what_is_preloaded_for_the_process_of_a_run(for_run):
     late = for_run("import numpy\nprint()\nimport pandas")
     assert (late.imports, late.is_checked) == (("numpy",), True)
     assert for_run("GRAMPUS_WARM = False") is None
-    assert for_run(lazy, why_no_fork="it uses a dataset") is None
+    assert for_run(lazy, why_no_fork="it sets `mlflow`") is None
 
 
 def test_a_layout_changes_with_the_files_that_a_library_can_see(for_run):

@@ -151,7 +151,8 @@ class LaunchSteps:
             if not isinstance(choice, str):
                 staged.step, staged.cold_reason = choice, "it was the first step in its process"
                 if bundle is not None and self.settings.warm:
-                    staged.libraries = run_libraries(made, process, bundle, choice.is_format_3)
+                    libraries = run_libraries(made, process, bundle, choice.is_format_3)
+                    staged.libraries = libraries and _with_own_variables(libraries, staged)
                 return process
             staged.why_own_process = choice
         if isinstance(task.action, Python):
@@ -302,8 +303,10 @@ class LaunchSteps:
             process.env["DLT_DATA_DIR"] = f"{self.tracking.scratch_folder(staged.stem)}/dlt"
             staged.scratch_variables = ("DLT_DATA_DIR",)
             staged.has_files_folder = True
-        # A fork server has imported its modules from another path, and has other mounts.
-        return replace(process, why_no_fork="it uses a dataset")
+        if attempt.task.airflow is not None or not isinstance(attempt.task.action, Python):
+            return replace(process, why_no_fork="it uses a dataset")
+        # A fork server would import the module from another path, and without the dataset's files.
+        return replace(process, why_no_module="it uses a dataset")
 
     def _add_engine(self, attempt: _Attempt, process: Process) -> Process:
         from grampus.tasks.engines.keys import make_certificate
@@ -384,8 +387,16 @@ class LaunchSteps:
         # A check may restart a fork, which only slow libraries are worth in a first run.
         may_restart = staged.cold_reason == FIRST_RUN and IMPORT_REPORT in process.env
         if libraries is not None and (libraries.is_slow or not may_restart):
-            staged.libraries = libraries
+            staged.libraries = _with_own_variables(libraries, staged)
         staged.cold_reason = obstacle or staged.cold_reason
+
+
+def _with_own_variables(libraries: WarmLibraries, staged: StagedAttempt) -> WarmLibraries:
+    """Paths in an attempt's scratch folder would give each attempt a fork server of its own."""
+    own = staged.scratch_variables
+    return replace(
+        libraries, own_variables=libraries.own_variables + own, changed=libraries.changed + own
+    )
 
 
 def spark_access(invocation: Invocation) -> SparkAccess | None:
