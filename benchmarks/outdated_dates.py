@@ -1,4 +1,4 @@
-"""Measures the CPU time for counting outdated dates, and for planning their repair.
+"""Measures the CPU time for the states of all dates, and for planning a repair.
 
     python -m benchmarks.outdated_dates [--dates 1000] [--workflows 100]
 
@@ -20,8 +20,8 @@ from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Schedule, Shell, Task, Wait, Workflow
 from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.date_states.report import read_report
 from grampus.ledger.ledger import Ledger
-from grampus.ledger.links.queries import count_outdated
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
     BeginLeadership,
@@ -71,10 +71,16 @@ def measure_count(workflows: int, dates: int) -> None:
     ]
     db = book.ledger.database
     db.executemany("INSERT INTO tick_link VALUES (?1, ?2, ?1, 'ready', ?3, ?2, ?2, 0)", rows)
+    for number in range(1, workflows + 1):
+        workflow = Workflow(f"w{number}", (Task("a", Shell("x")),), schedule=Schedule("0 0 * * *"))
+        book.do(ApplyWorkflow2(NOW, workflow.name, newest(), pack_definition(workflow.content())))
+    db.executemany("INSERT INTO data VALUES (?, ?, 1, '', 1, 0, 1)", [row[:2] for row in rows])
     for used, what in (("", "none"), (f"w{workflows - 10}", "a tenth"), ("w0", "all")):
         db.execute("UPDATE tick_link SET stale = (used = ?)", (used,))
-        found = count_outdated(book.queries).total()
-        took = seconds(lambda: count_outdated(book.queries), 5)
+        counts = read_report(book.queries, "", ALL_NAMES, 20).counts.values()
+        assert sum(each.total() for each in counts) == len(rows)
+        found = sum(each["outdated"] for each in counts)
+        took = seconds(lambda: read_report(book.queries, "", ALL_NAMES, 20), 3)
         print(f"{len(rows):,} dates, {what} outdated ({found:,}): {took * 1000:.1f} ms")
 
 

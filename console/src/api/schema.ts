@@ -288,6 +288,11 @@ export interface components {
             certificate: string;
             expires: string;
         };
+        AwaitedDate: {
+            schedule: string;
+            /** Format: date-time */
+            tick: string;
+        };
         BackfillAnswer: {
             active: number;
             by: string;
@@ -510,6 +515,8 @@ export interface components {
             run: string | null;
             running: number;
             succeeded: number;
+            /** @default 0 */
+            waiting: number;
         };
         CallAnswer: {
             arguments: string;
@@ -744,7 +751,7 @@ export interface components {
             latest: components["schemas"]["LatestDatasetVersion"] | null;
             name: string;
             sources: number[];
-            state: ("rejected" | "failed" | "late" | "outdated" | "current" | "empty") | null;
+            state: ("rejected" | "failed" | "late" | "missing" | "outdated" | "updating" | "current" | "empty") | null;
             troubles: components["schemas"]["DatasetTrouble"][];
             writers: string[];
         };
@@ -795,7 +802,7 @@ export interface components {
             reason: string;
             run: string;
             /** @enum {string} */
-            state: "rejected" | "failed" | "late" | "outdated";
+            state: "rejected" | "failed" | "late" | "missing" | "outdated" | "updating";
             writer: string;
         };
         DatasetUndo: {
@@ -868,6 +875,27 @@ export interface components {
             /** @default [] */
             tasks: string[];
             tick: string;
+        };
+        DateCounts: {
+            /** @default 0 */
+            done: number;
+            /** @default 0 */
+            failed: number;
+            /** @default 0 */
+            missing: number;
+            /** @default 0 */
+            outdated: number;
+            /** @default 0 */
+            running: number;
+            /** @default 0 */
+            waiting: number;
+        };
+        DatesAnswer: {
+            more: number;
+            schedules: {
+                [key: string]: components["schemas"]["DateCounts"];
+            };
+            unfinished: components["schemas"]["UnfinishedDateAnswer"][];
         };
         Deadline: {
             /** @default null */
@@ -2282,6 +2310,10 @@ export interface components {
             revision: number;
             running: components["schemas"]["RunSelectionAnswer"];
             runs: components["schemas"]["RunBrief"][];
+            /** @default {} */
+            to_repair: {
+                [key: string]: components["schemas"]["DateCounts"];
+            };
             waiting: components["schemas"]["RunSelectionAnswer"];
             workflows: components["schemas"]["WorkflowSummaryAnswer"][];
         };
@@ -2961,20 +2993,16 @@ export interface components {
             followers: boolean;
             /** @default false */
             inherits_tz: boolean;
-            /**
-             * @default latest
-             * @enum {unknown}
-             */
-            missed: "all" | "latest" | "none";
+            /** @default null */
+            missed: ("all" | "latest" | "none") | null;
+            /** @default false */
+            newest: boolean;
             /** @default [] */
             not_on: string[];
             /** @default false */
             order_only: boolean;
-            /**
-             * @default skip
-             * @enum {unknown}
-             */
-            overlap: "allow" | "cancel_old" | "latest" | "queue" | "skip";
+            /** @default null */
+            overlap: ("allow" | "cancel_old" | "latest" | "queue" | "skip") | null;
             /** @default null */
             overlap_by: string | null;
             /** @default null */
@@ -2983,10 +3011,14 @@ export interface components {
             paused: boolean;
             /** @default null */
             per: ("day" | "hour" | "month" | "week") | null;
+            /** @default false */
+            postpone: boolean;
             /** @default null */
             start: string | null;
             /** @default false */
             strict: boolean;
+            /** @default false */
+            tick_rules: boolean;
             /** @default UTC */
             tz: string;
             /** @default null */
@@ -3803,9 +3835,12 @@ export interface components {
             outdated: string;
             reason: string;
             run: string | null;
+            state?: ("running" | "waiting" | "failed" | "missing" | "outdated" | "done") | null;
             /** Format: date-time */
             tick: string;
             topic: string;
+            /** @default  */
+            why: string;
         };
         TickList: {
             items: components["schemas"]["PlannedTick"][];
@@ -3935,6 +3970,17 @@ export interface components {
             remaining: string[];
             run: string;
             workflow: string;
+        };
+        UnfinishedDateAnswer: {
+            local: string;
+            run: string | null;
+            schedule: string;
+            /** @enum {string} */
+            state: "running" | "waiting" | "failed" | "missing" | "outdated" | "done";
+            /** Format: date-time */
+            tick: string;
+            waits_for: components["schemas"]["AwaitedDate"][];
+            why: string;
         };
         UnlockAnswer: {
             opened: number;
@@ -4096,6 +4142,8 @@ export interface components {
             strict: boolean;
             /** @default null */
             tick: string | null;
+            /** @default false */
+            tick_rules: boolean;
             /** @enum {unknown} */
             type: "wait";
             /** @default null */

@@ -22,7 +22,8 @@ const KEY = [
   ["missing", "missing"],
   ["outdated", "outdated"],
   ["running", "running"],
-  ["planned", "before the first run"],
+  ["waiting", "waiting"],
+  ["planned", "not due"],
 ] as const
 
 /** Address of the days of a year, or else of the last 12 months. */
@@ -146,7 +147,7 @@ export function CalendarTab({ schedule, params }: CalendarTabProps) {
           >
             Backfill…
           </button>
-          {(range ? outdated.some(isChosen) : outdated.length > 0) && (
+          {(range ? troubled.some(isChosen) : troubled.length > 0) && (
             <button
               type="button"
               className="button"

@@ -3,20 +3,29 @@
 import type { CalendarDay } from "../api/types"
 import { number } from "../parts/text"
 
-const STATES = ["failed", "missing", "running", "outdated", "succeeded", "planned"] as const
+const STATES = [
+  "failed",
+  "missing",
+  "running",
+  "outdated",
+  "waiting",
+  "succeeded",
+  "planned",
+] as const
 
 export type DayState = (typeof STATES)[number] | "none"
 
-/** The worst outcome of the day. `planned` is a day before the workflow's first run. */
+/** The worst outcome of the day. `planned` is a day on which no date was due. */
 export function stateOf(day: CalendarDay): DayState {
   return STATES.find((state) => day[state] > 0) ?? "none"
 }
 
-const OUTCOMES = ["succeeded", "running", "failed", "missing"] as const
+const OUTCOMES = ["succeeded", "running", "waiting", "failed", "missing"] as const
 
 /** As "succeeded", or "22 succeeded, 2 failed" for a day with several ticks. */
 export function describeDay(day: CalendarDay): string {
   const outcomes = describeOutcomes(day)
+  if (outcomes === "waiting" && day.cause) return day.cause
   if (day.outdated === 0) return outcomes
   if (outcomes === "succeeded") return `outdated: ${day.cause}`
   return `${outcomes}; ${number(day.outdated)} outdated: ${day.cause}`

@@ -9,7 +9,9 @@ export const STATES = [
   "failed",
   "late",
   "incomplete",
+  "missing",
   "outdated",
+  "updating",
   "empty",
   "current",
 ] as const
@@ -21,7 +23,9 @@ export const idOf = ({ kind, name }: DataNode): string =>
   kind === "dataset" ? name : `${kind}/${name}`
 /** The server's state only speaks of the writers, so this one adds the missing dates. */
 export const shownState = ({ state, gaps }: DataNode) =>
-  gaps && (state === "current" || state === "outdated") ? "incomplete" : state
+  gaps && (state === "current" || state === "outdated" || state === "missing")
+    ? "incomplete"
+    : state
 export const stateOf = (node: DataNode): string => shownState(node)?.toUpperCase() ?? ""
 export const urgencyOf = (node: DataNode): number => STATES.indexOf(shownState(node) ?? "current")
 

@@ -126,14 +126,20 @@ function Late({ trouble: { writer, run, reason } }: TroubleProps) {
   )
 }
 
-function Outdated({ trouble: { writer, dates } }: TroubleProps) {
+function ToRepair({ trouble: { state, writer, dates } }: TroubleProps) {
   const [isOpen, setOpen] = useState(false)
   const mayStart = useMay("operator", workflowOf(writer))
   return (
     <>
-      <p>
-        The data behind {count(dates, "date")} of <b>{writer}</b> has changed.
-      </p>
+      {state === "outdated" ? (
+        <p>
+          The data behind {count(dates, "date")} of <b>{writer}</b> has changed.
+        </p>
+      ) : (
+        <p>
+          <b>{writer}</b> is missing {count(dates, "date")}.
+        </p>
+      )}
       <button type="button" className="button" disabled={!mayStart} onClick={() => setOpen(true)}>
         Bring up to date…
       </button>
@@ -144,4 +150,22 @@ function Outdated({ trouble: { writer, dates } }: TroubleProps) {
   )
 }
 
-const REMEDIES = { rejected: Failed, failed: Failed, late: Late, outdated: Outdated }
+function Updating({ trouble: { writer, dates } }: TroubleProps) {
+  return (
+    <p>
+      <a className="text" href={href(`${workflowPath(workflowOf(writer))}?show=calendar`)}>
+        {writer}
+      </a>{" "}
+      has {count(dates, "date")} running or waiting.
+    </p>
+  )
+}
+
+const REMEDIES = {
+  rejected: Failed,
+  failed: Failed,
+  late: Late,
+  missing: ToRepair,
+  outdated: ToRepair,
+  updating: Updating,
+}

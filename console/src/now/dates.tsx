@@ -7,7 +7,7 @@ import { ActionButton } from "../parts/action_button"
 import { count } from "../parts/text"
 import { backfillRunsPath, href, workflowPath } from "../routes/hash"
 import { Mark } from "../states/mark"
-import type { Dates } from "./present_dates"
+import { type Counts, type Dates, describeCounts } from "./present_dates"
 import "./trouble_item.css"
 
 /** A workflow whose newest date is fine, but not all earlier ones. */
@@ -32,8 +32,8 @@ export function DateLines({ dates, isMore = false }: { dates: Dates; isMore?: bo
       {dates.backfills.map((backfill, index) => (
         <FailedBackfill key={backfill.id} backfill={backfill} isMore={isMore || index > 0} />
       ))}
-      {dates.outdated.map(([schedule, total]) => (
-        <OutdatedDates key={schedule} schedule={schedule} dates={total} />
+      {dates.toRepair.map(([schedule, counts]) => (
+        <DatesToRepair key={schedule} schedule={schedule} counts={counts} />
       ))}
     </>
   )
@@ -77,16 +77,16 @@ function FailedBackfill({ backfill, isMore }: FailedBackfillProps) {
   )
 }
 
-/** The outdated dates of a schedule, and the button that repairs them. */
-function OutdatedDates({ schedule, dates }: { schedule: string; dates: number }) {
+/** The failed, missing and outdated dates of a schedule, and the button that repairs them. */
+function DatesToRepair({ schedule, counts }: { schedule: string; counts: Counts }) {
   const [isOpen, setOpen] = useState(false)
   const workflow = workflowOf(schedule)
   const mayStart = useMay("operator", workflow)
   return (
     <>
       <p>
-        {count(dates, "date")} {schedule !== workflow && `of ${schedule} `}outdated, because the
-        data has changed since
+        {schedule !== workflow && `${schedule}: `}
+        {describeCounts(counts)}
       </p>
       <div className="buttons">
         <button type="button" className="button" disabled={!mayStart} onClick={() => setOpen(true)}>

@@ -81,6 +81,7 @@ function overview(workflows: WorkflowSummary[], running: Run[] = []): Overview {
     held: 0,
     failed_backfills: [],
     outdated: {},
+    to_repair: {},
     conditions: [],
     running: { count: running.length, runs: running },
     waiting: none,
@@ -267,8 +268,14 @@ test("a workflow's dates are together, without backfills whose dates are shown e
     own_dates,
   })
   const failed_backfills = [backfill("a", 2), backfill("a", 0), backfill("b", 0)]
-  expect([...groupDates({ failed_backfills, outdated: { c: 1, "a/eu": 3 } })]).toEqual([
-    ["a", { backfills: [backfill("a", 2)], outdated: [["a/eu", 3]] }],
-    ["c", { backfills: [], outdated: [["c", 1]] }],
+  const none = { done: 0, running: 0, waiting: 0, failed: 0, missing: 0, outdated: 0 }
+  const [outdated, failed] = [
+    { ...none, outdated: 3 },
+    { ...none, failed: 1 },
+  ]
+  const to_repair = { c: failed, d: failed, "a/eu": outdated, a: failed }
+  expect([...groupDates({ failed_backfills, to_repair }, ["d"])]).toEqual([
+    ["a", { backfills: [backfill("a", 2)], toRepair: [["a/eu", outdated]] }],
+    ["c", { backfills: [], toRepair: [["c", failed]] }],
   ])
 })

@@ -2,28 +2,44 @@
 
 import { workflowOf } from "../api/rights"
 import type { Overview } from "../api/types"
+import { count } from "../parts/text"
+
+export type Counts = Overview["to_repair"][string]
 
 /** The dates of a workflow that need a person, apart from that of its failing run. */
 export interface Dates {
   backfills: Overview["failed_backfills"]
-  outdated: [schedule: string, dates: number][]
+  toRepair: [schedule: string, counts: Counts][]
 }
 
-/** Returns them by workflow, those with failed backfills first. */
+/** Returns them by workflow, those with failed backfills first. `failing` have an item already. */
 export function groupDates(
-  overview: Pick<Overview, "failed_backfills" | "outdated">,
+  overview: Pick<Overview, "failed_backfills" | "to_repair">,
+  failing: string[],
 ): Map<string, Dates> {
   const found = new Map<string, Dates>()
   function of(workflow: string): Dates {
-    const dates = found.get(workflow) ?? { backfills: [], outdated: [] }
+    const dates = found.get(workflow) ?? { backfills: [], toRepair: [] }
     found.set(workflow, dates)
     return dates
   }
   for (const backfill of overview.failed_backfills ?? []) {
     if (backfill.own_dates !== 0) of(backfill.workflow).backfills.push(backfill)
   }
-  for (const entry of Object.entries(overview.outdated ?? {})) {
-    of(workflowOf(entry[0])).outdated.push(entry)
+  for (const [schedule, counts] of Object.entries(overview.to_repair ?? {})) {
+    const workflow = workflowOf(schedule)
+    const backfills = found.get(workflow)?.backfills ?? []
+    const inBackfills = backfills.reduce((sum, each) => sum + each.own_dates, 0)
+    const shown = inBackfills + (failing.includes(workflow) ? 1 : 0)
+    if (counts.failed > shown || counts.missing + counts.outdated > 0) {
+      of(workflow).toRepair.push([schedule, counts])
+    }
   }
   return found
+}
+
+/** As "2 dates failed, 1 date missing". */
+export function describeCounts(counts: Counts): string {
+  const states = (["failed", "missing", "outdated"] as const).filter((state) => counts[state] > 0)
+  return states.map((state) => `${count(counts[state], "date")} ${state}`).join(", ")
 }

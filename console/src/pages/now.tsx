@@ -73,7 +73,10 @@ export function NowPage() {
   const problems = conditions.map((each) => (
     <ConditionItem key={`${each.kind}/${each.subject}`} condition={each} />
   ))
-  const dates = groupDates(data ?? { failed_backfills: [], outdated: {} })
+  const dates = groupDates(
+    data ?? { failed_backfills: [], to_repair: {} },
+    present.trouble.map(({ name }) => name),
+  )
   const dated = [...dates].filter(([name]) => !present.trouble.some((each) => each.name === name))
   const items = services.length + present.trouble.length + dated.length
   const text = sentence(present, {
@@ -131,7 +134,7 @@ export function NowPage() {
             ))}
             {dated.length > MAX_DATED && (
               <a className="text" href={href("/workflows")}>
-                and {count(dated.length - MAX_DATED, "more workflow")} with failed or outdated dates
+                and {count(dated.length - MAX_DATED, "more workflow")} with dates to repair
               </a>
             )}
           </div>

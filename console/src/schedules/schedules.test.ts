@@ -47,6 +47,7 @@ const past = (outcome: Tick["outcome"], before: number, count = 1): Tick => ({
   event: null,
   topic: "",
   outdated: "",
+  why: "",
   kept: false,
   group: "",
 })

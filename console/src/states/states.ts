@@ -30,6 +30,8 @@ const LOOKS: Record<string, Look> = {
   CURRENT: { tone: "ok", word: "current" },
   REJECTED: { tone: "bad", word: "rejected" },
   INCOMPLETE: { tone: "warn", word: "incomplete" },
+  MISSING: { tone: "warn", word: "dates missing" },
+  UPDATING: { tone: "run", word: "updating" },
   OUTDATED: { tone: "warn", word: "outdated" },
   EMPTY: { tone: "wait", word: "not written yet" },
 }

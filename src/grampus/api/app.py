@@ -105,6 +105,7 @@ from grampus.api.routes.services import (
 )
 from grampus.api.routes.workbench import interpreters, note_lists, note_sync, notebook_server, notes
 from grampus.api.routes.workflows import (
+    dates,
     deliveries,
     deployment_rollback,
     deployments,
@@ -180,7 +181,7 @@ TAGS = [
 #: The modules with routes, in the order of matching.
 MODULES = (
     workflows, versions, batch, trials, starts, runs, results, control, task_control, story,
-    publishing, explore, schedules, kept_events, deliveries, hooks, backfills, outdated,
+    publishing, explore, dates, schedules, kept_events, deliveries, hooks, backfills, outdated,
     source_code, deployments, deployment_rollback, rollback, project_pauses,
     services, traffic, trying, streams, workers, cluster, kv_txn, kv, kv_sessions, kv_holders,
     overview, grid, elements, calls, metrics, files, inputs, rendered_inputs, visits, reruns,

@@ -104,6 +104,7 @@ def test_a_schedule_is_resumed_and_shows_its_ticks(grampus, client, apply):
     assert len(re.findall(r"(?m)^.*\d\d:\d\d", grampus("schedule next pulse --count 3"))) == 3
     grampus("schedule pause pulse")
     assert run.id in grampus("schedule ticks pulse")
+    until(lambda: re.search(r"DONE.*\npulse +[1-9]", grampus("schedule dates pulse")))
 
 
 def test_approvals_are_listed_and_answered(grampus, client, apply):

@@ -59,7 +59,7 @@ def test_the_calendar_has_the_outcome_of_each_day_in_the_zone_of_the_schedule(tm
             {"planned": 1},
             {"planned": 1, "succeeded": 1},
             {"planned": 1, "failed": 1},
-            {"planned": 1, "missing": 1},
+            {"planned": 1},  # Nobody has asked for it.
             {"planned": 1, "running": 1},
         ]
         assert (days["2025-03-03"]["run"], days["2025-03-04"]["run"]) == (runs[3], None)
@@ -82,9 +82,9 @@ def test_the_calendar_counts_hourly_and_weekly_ticks_across_clock_changes(tmp_pa
         await node.apply(shell("load", schedules=both))
         hourly = await calendar(node, "load/hourly", year=2025)
         dates = ("2025-02-28", "2025-03-29", "2025-03-30", "2025-10-26")
-        assert [hourly[date]["missing"] for date in dates] == [0, 24, 23, 25]
+        assert [hourly[date]["planned"] for date in dates] == [0, 24, 23, 25]
         weekly = await calendar(node, "load/weekly", year=2025)
-        missing = [date for date, day in weekly.items() if day["missing"]]
-        assert missing[:2] == ["2025-03-03", "2025-03-10"]
+        planned = [date for date, day in weekly.items() if day["planned"]]
+        assert planned[:2] == ["2025-03-03", "2025-03-10"]
 
     play(tmp_path, scenario)

@@ -64,6 +64,7 @@ EXPECTED = {
     "POST /api/v1/services/{name}/try",
     *(f"POST /api/v1/services/{{name}}/{verb}"
       for verb in ("scale", "restart", "rollback", "stop", "token")),
+    "GET /api/v1/dates",
     "GET /api/v1/schedules/{name}/ticks", "POST /api/v1/schedules/{name}/pause",
     "POST /api/v1/schedules/{name}/resume", "POST /api/v1/schedules:trust-clock",
     "POST /api/v1/sources/{name}/pause", "POST /api/v1/sources/{name}/resume",

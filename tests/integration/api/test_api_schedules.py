@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from unittest.mock import ANY
 
 import pytest
 
@@ -56,7 +57,7 @@ def test_a_schedule_shows_its_plan_and_its_past(tmp_path: Path) -> None:
         assert shown["schedule"] == SIX
         assert shown["last"]["outcome"] == "run"
         page = (await node.client.get(f"{base}/nightly/ticks?limit=1")).json()
-        assert page["items"] == [shown["last"]]
+        assert page["items"] == [shown["last"] | {"state": "running", "why": ANY}]
         found = (await node.client.get(f"/api/v1/runs/{shown['last']['run']}")).json()
         assert found["tick"] == shown["last"]["tick"] == "2026-11-19T23:00:00.000Z"
         page = (
@@ -240,7 +241,7 @@ def test_the_command_line_tells_the_time_of_the_zone(
     )
     _, out, _ = grampus("ticks", "nightly")
     fired, missed = out.splitlines()[1:]
-    assert fired.startswith("2026-11-20 00:00:00 +01:00  run ")
+    assert fired.startswith("2026-11-20 00:00:00 +01:00  running  run ")
     assert fired.endswith("0.2s")
     assert "missed" in missed
     assert missed.endswith("3 ticks: too late, and missed is latest")

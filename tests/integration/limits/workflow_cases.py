@@ -40,6 +40,7 @@ async def schedules(api):
     await api.check("upcomingTicks")
     await api.check("nextTicks", name="small", count=100)
     await api.check("listTicks", name="small", limit=1000)
+    await api.check("listDates", limit=1000)
     await api.check("getCalendar", name="small", year=1970)
     for operation in (
         "getSchedule",

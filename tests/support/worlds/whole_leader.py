@@ -99,11 +99,12 @@ class WholeLeader(TableSite):
         self._drivers, self._tasks = [], []
         super().__init__()
         self.now, self._folder, self._loop = now, folder, _Loop(self)
-        self._reads, self._clock = _Reads(self), _Clock(self)
+        self.reads, self.clock = _Reads(self), _Clock(self)
         self._proposer = Proposer(Mock(propose=self._commit, read_barrier=AsyncMock()))
         backend = Backend(
-            propose=self._proposer.propose, reads=self._reads, clock=self._clock, entropy=Entropy(),
-            status=Mock(not_ready_reason=str), barrier=AsyncMock(), blobs=AsyncMock(),
+            propose=self._proposer.propose, reads=self.reads, clock=self.clock, entropy=Entropy(),
+            status=Mock(not_ready_reason=str, applied_index=lambda: len(self.log)),
+            barrier=AsyncMock(), blobs=AsyncMock(),
             connected_workers=AsyncMock(return_value={}), read_log=None, explain=None,
             clock_status=None, cluster=Mock(), keys=Mock(), keep_alive=None, vault=Mock(),
         )  # fmt: skip
@@ -146,7 +147,7 @@ class WholeLeader(TableSite):
         (epoch,) = self.propose(BeginLeadership(self.now, "n1", 1))
         self.pending, self.scheduler = [], Scheduler(epoch)
         self.change_leader()
-        parts = self._proposer, self._reads, self._clock
+        parts = self._proposer, self.reads, self.clock
         work = SimWorkDriver(*parts, self.queries(), self._proposer.propose)
         self._drivers = [work, *(driver(*parts) for driver in DRIVERS)]
         self._tasks = [self._loop.create_task(each.run(epoch)) for each in self._drivers]

@@ -149,15 +149,10 @@ def test_roles_hide_names_but_not_the_state_of_your_own_data(site):
 
 @pytest.mark.parametrize("atomic", [False, True])
 @pytest.mark.parametrize(
-    ("partition", "expected"),
-    [
-        ("day={{ tick.date }}", "failed"),
-        ("day={{ tick.date | trailing('2d') }}", "current"),
-        ("month={{ tick.date | floor('mo') }}", "current"),
-        ("shop={{ run.version }}", "current"),
-    ],
+    "partition",
+    ["day={{ tick.date }}", "day={{ tick.date | trailing('2d') }}", "shop={{ run.version }}"],
 )
-def test_an_earlier_failure_counts_while_its_partition_is_missing(partition, expected, atomic):
+def test_an_earlier_failure_counts_until_its_date_is_done(partition, atomic):
     site = WritersSite()
     load = writes(f"a/{partition}", after=("fetch",))
     site.publish("w", Task("fetch", Shell("true")), load, atomic=atomic)
@@ -173,6 +168,6 @@ def test_an_earlier_failure_counts_while_its_partition_is_missing(partition, exp
     run_day(0)
     run_day(1, FAILED)
     run_day(2)
-    assert states(site) == {"a": expected}
+    assert states(site) == {"a": "failed" if "tick" in partition else "current"}
     run_day(1)
     assert states(site) == {"a": "current"}

@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from grampus.api.reruns.dependents import Repaired, _Search
 from grampus.api.reruns.outdated_plan import Wanted, find_dates, plan_acceptance
-from grampus.api.reruns.outdated_views import describe_ticks
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.expiry import KEPT_CHANGES
@@ -25,6 +24,7 @@ from grampus.ledger.datasets.history import read_undo_points
 from grampus.ledger.datasets.large_tables import LargeTables
 from grampus.ledger.datasets.partition_sweep import KEEP_STAGED_MS
 from grampus.ledger.datasets.queries import find_own_blobs, read_version
+from grampus.ledger.date_states.summary import describe_ticks
 from grampus.ledger.links.queries import count_outdated_by
 from grampus.ledger.runs.commands import DeleteRun
 from grampus.ledger.runs.partition_rows import MANY_PARTITIONS
@@ -71,7 +71,9 @@ def test_a_gap_in_a_backfill_is_listed_and_repaired(site):
     report = site.play("week", 2, None)
     site.succeed(site.attempt_of(first), {"day=1": "a"})
     queries = site.queries()
-    assert describe_ticks(queries, "week", ALL_NAMES) == {2: "read sales/day=1, which has changed"}
+    assert (
+        describe_ticks(queries, "week", ALL_NAMES)[2].why == "read sales/day=1, which has changed"
+    )
     assert count_outdated_by(queries, site.db.value("SELECT id FROM backfill"), ALL_NAMES) == 1
     assert [*find_dates(queries, Wanted("load", 1, 1, True), ALL_NAMES, {}).dates] == [("week", 2)]
     assert site.repair_tasks("week") == {2: "report"}

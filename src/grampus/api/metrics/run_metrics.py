@@ -14,6 +14,7 @@ from collections.abc import Iterator, Mapping
 from grampus.api.run_counts import LIMITS_S, SKIPPED_OUTCOMES, Durations, RunCounts
 from grampus.domain.resources.demand import Demand
 from grampus.domain.run import FINAL_ATTEMPT, FINAL_RUN
+from grampus.ledger.date_states.states import State
 from grampus.ledger.runs.queries.measures import Measures
 
 
@@ -28,10 +29,18 @@ def render_runs(counts: RunCounts, measures: Measures, now: int) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def render_outdated(counts: RunCounts, outdated: Mapping[str, int]) -> str:
+def render_dates(counts: RunCounts, dates: Mapping[str, Mapping[State, int]]) -> str:
+    """`dates` has the number of unfinished dates by workflow and state."""
+    named = {workflow: dates.get(workflow, {}) for workflow in counts.named}
     name = "grampus_outdated_ticks"
     lines = list(_head(name, "gauge", "Ticks that used something which has run again since."))
-    lines += (f'{name}{{workflow="{each}"}} {outdated.get(each, 0)}' for each in counts.named)
+    for workflow, states in named.items():
+        lines.append(f'{name}{{workflow="{workflow}"}} {states.get("outdated", 0)}')
+    name = "grampus_unfinished_dates"
+    lines += _head(name, "gauge", "Due dates that aren't done, by their state.")
+    for workflow, states in named.items():
+        for state, count in sorted(states.items()):
+            lines.append(f'{name}{{workflow="{workflow}",state="{state}"}} {count}')
     return "".join(f"{line}\n" for line in lines)
 
 

@@ -1,24 +1,16 @@
-"""Describes outdated dates for lists, the calendar and the grid."""
+"""Describes outdated dates for the grid and for runs."""
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
 
 from grampus.domain.access.visible import Visible
 from grampus.domain.schedules.outdated import Date
-from grampus.domain.schedules.schedule_names import time_zone_of, workflow_of
+from grampus.domain.schedules.schedule_names import time_zone_of
 from grampus.domain.schedules.tick_names import describe_cause
-from grampus.ledger.links.queries import count_outdated, read_causes
+from grampus.ledger.links.queries import read_causes
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
-
-
-def count_by_workflow(queries: RunQueries) -> Counter[str]:
-    counts = Counter[str]()
-    for schedule, count in count_outdated(queries).items():
-        counts[workflow_of(schedule)] += count
-    return counts
 
 
 def describe_dates(queries: RunQueries, workflow: str, visible: Visible) -> dict[Date, str]:
@@ -31,13 +23,6 @@ def describe_dates(queries: RunQueries, workflow: str, visible: Visible) -> dict
         date: describe_cause(cause.used, cause.tick, zones[date[0]], ran_again=cause.ran_again)
         for date, cause in causes.items()
     }
-
-
-def describe_ticks(queries: RunQueries, schedule: str, visible: Visible) -> dict[int, str]:
-    """Does the same for one schedule. A run that a user has started counts for every schedule."""
-    workflow = workflow_of(schedule)
-    found = describe_dates(queries, workflow, visible)
-    return {tick: text for (name, tick), text in found.items() if name in (schedule, workflow)}
 
 
 def describe_runs(

@@ -104,7 +104,7 @@ RULES: dict[str, Rule] = {
     **_rows(VIEWER, On.BACKFILL, "getBackfill"),
     **_rows(OPERATOR, On.BACKFILL, "steerBackfill"),
     # Schedules and events
-    **_rows(VIEWER, On.LIST, "listSchedules", "upcomingTicks", "listHooks"),
+    **_rows(VIEWER, On.LIST, "listSchedules", "upcomingTicks", "listDates", "listHooks"),
     **_rows(VIEWER, On.SCHEDULE, "getSchedule", "nextTicks", "listTicks", "getCalendar"),
     **_rows(OPERATOR, On.SCHEDULE, "pauseSchedule", "resumeSchedule"),
     **_rows(OPERATOR, On.SCHEDULED, "pauseProject", "resumeProject"),

@@ -25,10 +25,11 @@ from grampus.api.schemas.overview import (
     WorkflowSummaryAnswer,
 )
 from grampus.api.schemas.runs.runs import RunAnswer
+from grampus.api.schemas.workflows.dates import DateCounts
 from grampus.api.shared_answer import SharedAnswer
 from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.ledger.date_states.summary import count_states, left_behind
 from grampus.ledger.dates.queries import list_failed_backfills
-from grampus.ledger.links.queries import count_outdated
 from grampus.ledger.restores.queries import count_held_users, list_held
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import FailingView, OverviewView, RunSelection, WorkflowSummary
@@ -72,10 +73,12 @@ async def _encode_overview(backend: Backend, rights: Rights) -> bytes:
     conditions = condition_answers(backend, rights)
     failing = {each.name: each.failing.run.tick for each in view.workflows if each.failing}
     backfills = await backend.reads.query(list_failed_backfills, visible, failing)
-    outdated = await backend.reads.query(count_outdated)
+    counts = count_states(await backend.reads.query(left_behind))
+    counts = {name: each for name, each in counts.items() if visible.has(workflow_of(name))}
     dates = {
         "failed_backfills": [FailedBackfillAnswer(**each._asdict()) for each in backfills],
-        "outdated": {name: n for name, n in outdated.items() if visible.has(workflow_of(name))},
+        "outdated": {name: each["outdated"] for name, each in counts.items() if each["outdated"]},
+        "to_repair": {name: DateCounts.model_validate(each) for name, each in counts.items()},
     }
     answer = overview_answer(view, answers, held, conditions).model_copy(update=dates)
     return answer.model_dump_json().encode()

@@ -14,16 +14,15 @@ from grampus.api.metrics.cluster_metrics import render_conditions, render_server
 from grampus.api.metrics.expiry_metrics import render_expiry
 from grampus.api.metrics.gpu_metrics import render_gpus
 from grampus.api.metrics.run_metrics import (
+    render_dates,
     render_demand,
     render_failing,
-    render_outdated,
     render_runs,
 )
 from grampus.api.metrics.usage_metrics import render_usage
 from grampus.api.offloading.offload import offload_scrape
 from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.author import author_name
-from grampus.api.reruns.outdated_views import count_by_workflow
 from grampus.api.responses import respond, worker_answer
 from grampus.api.rights.rights import TheRights
 from grampus.api.room_answers import RoomAnswers
@@ -43,6 +42,7 @@ from grampus.domain.health.audience import public_alarms
 from grampus.domain.resources.demand import Demand
 from grampus.domain.resources.room import Room
 from grampus.errors import NotFound
+from grampus.ledger.date_states.summary import count_by_workflow
 from grampus.ledger.elastic.demand import read_demand
 from grampus.ledger.expiry.queries import read_snapshot_rule
 from grampus.ledger.health.usage import read_usage
@@ -241,7 +241,7 @@ async def get_metrics(shared: TheState, request: Request, rights: TheRights) -> 
         await asyncio.to_thread(backend.log_bytes),
     )
     text += render_runs(run_counts, measures, now).encode()
-    text += render_outdated(run_counts, await offload_scrape(request, count_by_workflow)).encode()
+    text += render_dates(run_counts, await offload_scrape(request, count_by_workflow)).encode()
     failing = await offload_scrape(request, RunQueries.failing_workflows)
     text += render_failing(run_counts, failing).encode()
     text += render_demand(await offload_scrape(request, read_demand, now)).encode()

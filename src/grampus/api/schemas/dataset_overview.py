@@ -12,13 +12,14 @@ from grampus.api.schemas.base import Answer, Time
 class DatasetTrouble(Answer):
     """If you may not see the writer, you only get the state."""
 
-    state: Literal["rejected", "failed", "late", "outdated"] = Field(
+    state: Literal["rejected", "failed", "late", "missing", "outdated", "updating"] = Field(
         description="`rejected` means that the failed run is atomic, and has left a draft."
+        " `updating` means that dates are running or waiting."
     )
-    writer: str = Field(description="A workflow, or the schedule whose dates are outdated.")
+    writer: str = Field(description="A workflow, or the schedule whose dates are counted.")
     run: str = Field(description="The run that has failed or is late, if there is one.")
     reason: str = Field(description="Why it is late.")
-    dates: int = Field(description="How many dates are outdated.")
+    dates: int = Field(description="How many dates are missing, outdated or updating.")
 
 
 class DatasetGap(Answer):
@@ -48,7 +49,10 @@ class DatasetGraphNode(Answer):
     sources: list[int] = Field(
         description="The positions of up to 500 nodes that it is made from. They can form cycles."
     )
-    state: Literal["rejected", "failed", "late", "outdated", "current", "empty"] | None = Field(
+    state: (
+        Literal["rejected", "failed", "late", "missing", "outdated", "updating", "current", "empty"]
+        | None
+    ) = Field(
         description="Only datasets have one. It follows from their writers, so see `gaps` too."
         " `empty` means that nothing has written it yet."
     )

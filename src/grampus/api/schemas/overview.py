@@ -7,6 +7,7 @@ from pydantic import Field
 from grampus.api.schemas.base import Answer, RunIdText, Time
 from grampus.api.schemas.health import ConditionAnswer
 from grampus.api.schemas.runs.runs import RunAnswer
+from grampus.api.schemas.workflows.dates import DateCounts
 from grampus.domain.run import RunState
 from grampus.ledger.runs.queries.jobs import MAX_JOBS_OF_USER
 from grampus.ledger.runs.queries.overview.overview import (
@@ -107,4 +108,9 @@ class OverviewAnswer(Answer):
     )
     outdated: dict[str, int] = Field(
         default={}, description="The number of outdated dates of each schedule that has any."
+    )
+    to_repair: dict[str, DateCounts] = Field(
+        default={},
+        description="The failed, missing and outdated dates of each schedule that has any, apart"
+        " from those that somebody has paused, excluded or cancelled.",
     )

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from grampus.sdk.client import Client
 
 app = CommandGroup("schedule")
+TO_REPAIR = ("failed", "missing", "outdated")
 NAME_HELP = "Name of a scheduled workflow, or report/eu for one of its schedules."
 Name = Annotated[str, typer.Argument(metavar="NAME", callback=workflow_name, help=NAME_HELP)]
 NameOrProject = Annotated[
@@ -141,7 +142,7 @@ def _print_upcoming(client: Client, count: int, output: Format) -> None:
 
 @app.command()
 def ticks(connect: Connect, name: Name, limit: Limit = 20, output: Output = Format.text) -> None:
-    """List past ticks, newest first, with their run or outcome.
+    """List past ticks, newest first, with their state and their run.
 
     Consecutive ticks that were missed or paused are one line. AFTER shows how late the run started.
     For a schedule that follows a topic, these are its events, and the requests that its webhook
@@ -166,15 +167,60 @@ def ticks(connect: Connect, name: Name, limit: Limit = 20, output: Output = Form
         late = (each.at - each.tick).total_seconds()
         delay = f"{late:.1f}s" if each.outcome == "run" and 0 <= late < 600 else ""
         what = f"{many}: {each.reason}" if many else each.reason
-        if each.outdated:
-            delay, what = "", f"outdated: {each.outdated}"
-        row = (_clock(each.local), each.outcome + ", kept" * each.kept, each.run or "", delay, what)
-        rows.append((f"{each.event}", *row) if is_event else row)
-    head = ("TICK", "OUTCOME", "RUN", "AFTER", "REASON")
-    print_table(("EVENT", "CAME", *head[1:]) if is_event else head, rows)
-    if any(each.outdated for each in found):
+        if each.outcome == "run" and each.state in ("waiting", "outdated"):
+            what = each.why
+        if each.at == each.tick and each.reason:  # The schedule has not started it.
+            delay = ""
+        when, outcome = _clock(each.local), each.outcome + ", kept" * each.kept
+        first = (f"{each.event}", when) if is_event else (when, each.state or "")
+        rows.append((*first, outcome, each.run or "", delay, what))
+    first = ("EVENT", "CAME") if is_event else ("TICK", "STATE")
+    print_table((*first, "OUTCOME", "RUN", "AFTER", "REASON"), rows)
+    if any(each.state in TO_REPAIR for each in found):
         note(f"to bring them up to date: {repair_command(name)}")
     _note_kept(name, info.kept)
+
+
+@app.command()
+def dates(
+    connect: Connect,
+    workflow: Annotated[
+        str | None,
+        typer.Argument(
+            metavar="WORKFLOW",
+            callback=workflow_name,
+            help="Only this workflow and all that depend on it. Default: all.",
+        ),
+    ] = None,
+    limit: Annotated[
+        int, typer.Option(min=1, max=1000, metavar="N", help="How many unfinished dates to list.")
+    ] = 20,
+    output: Output = Format.text,
+) -> None:
+    """Show which dates of a pipeline are done, and why the others aren't.
+
+    A date is running, waiting, failed, missing, outdated or done. It is only done if all that it
+    has used is done too."""
+    with connect() as client:
+        found = client.dates(workflow or "", limit)
+    if output is Format.json:
+        print_json(found)
+        return
+    if not found.schedules:
+        note("no date is due yet; see: grampus schedule next")
+        return
+    states = ("done", "running", "waiting", *TO_REPAIR)
+    counts = [(name, *(f"{n[x]:,}" for x in states)) for name, n in found.schedules.items()]
+    print_table(("SCHEDULE", *map(str.upper, states)), counts)
+    if not found.unfinished:
+        return
+    typer.echo()
+    rows = [(_clock(each.local), each.schedule, each.state, each.why) for each in found.unfinished]
+    print_table(("DATE", "SCHEDULE", "STATE", "WHY"), rows)
+    if found.more:
+        note(f"and {count_text(found.more, 'later date')}; use --limit to see more")
+    if first := next((each for each in found.unfinished if each.state in TO_REPAIR), None):
+        note(f"to bring them up to date: {repair_command(workflow or first.schedule)}")
 
 
 def _note_kept(name: str, kept: int) -> None:

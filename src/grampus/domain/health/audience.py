@@ -14,6 +14,7 @@ from grampus.domain.schedules.schedule_names import workflow_of
 #: The kinds whose subject is a workflow, a service or a schedule.
 _OF_WORKFLOWS = (
     "skipped_ticks",
+    "unfinished_dates",
     "exposed_service",
     "private_notebook",
     "emulated_airflow",

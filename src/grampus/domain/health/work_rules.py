@@ -10,6 +10,7 @@ from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.domain.health.condition import Condition
 from grampus.domain.health.settings import MISPLACED_SETTING
 from grampus.domain.scalars.size import describe_size
+from grampus.domain.schedules.schedule_names import workflow_of
 
 #: The kinds that only a connected worker can confirm or end.
 REPORTED_KINDS = (
@@ -148,6 +149,20 @@ def judge_schedules(schedules: Sequence[SkippingSchedule]) -> Iterator[Condition
                 "warning",
                 each.since,
             )
+
+
+def judge_dates(counts: Mapping[str, Mapping[str, int]]) -> Iterator[Condition]:
+    """`counts` has the number of unfinished dates by schedule and state."""
+    for name, states in counts.items():
+        numbers = ", ".join(f"{count:,} {state}" for state, count in sorted(states.items()))
+        yield Condition(
+            "unfinished_dates",
+            name,
+            f"dates of {name} have stayed unfinished for an hour: {numbers}",
+            f"see why with grampus schedule dates {workflow_of(name)}. Fix the cause, and repair"
+            f" them: grampus backfill start {name} --only outdated --dependents",
+            "warning",
+        )
 
 
 def judge_exposed(services: Sequence[str]) -> Iterator[Condition]:

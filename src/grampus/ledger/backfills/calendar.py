@@ -1,7 +1,6 @@
-"""Counts the planned ticks of a schedule by day and by outcome.
+"""Counts the ticks of a schedule by day and by state.
 
-The outcomes are those by which a backfill selects its ticks. The effort grows with the number of
-days and of recorded ticks, not with the number of planned ones.
+The effort grows with the number of days and of recorded ticks, not with the number of planned ones.
 """
 
 from __future__ import annotations
@@ -10,29 +9,32 @@ import bisect
 import datetime
 import itertools
 import zoneinfo
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from functools import partial
 
 from msgspec import Struct
 
 from grampus.domain.schedules.needs import planned_schedules
-from grampus.domain.schedules.planned_ticks import previous_tick
 from grampus.domain.schedules.schedule import is_time_zone, ticks_between, time_of_local
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.domain.schedules.window import tick_sources
 from grampus.domain.workflow import Schedule
 from grampus.ledger.backfills.selection import BAD, DONE, LIVE
 from grampus.ledger.backfills.ticks import tick_results
+from grampus.ledger.date_states.states import State
+from grampus.ledger.date_states.summary import ShownDate
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
-from grampus.ledger.succeeded_ticks.apply import MAX_TICKS, last_deletion, name_in_data
-from grampus.storage.sqlite import Database
+from grampus.ledger.succeeded_ticks.apply import last_deletion
 
 _RUN = """
 SELECT r.id FROM run_tick t JOIN run r ON r.id = t.run
 WHERE t.workflow = ? AND t.tick = ? AND t.schedule = ? AND r.version > ?
 ORDER BY (r.state = 'SUCCEEDED') = ? DESC, r.seq DESC LIMIT 1
 """
+_STATES: dict[int, State] = {DONE: "done", LIVE: "running", BAD: "failed"}
+_URGENCY = {"failed": 0, "running": 1, "waiting": 2, "outdated": 3, "done": 4, "missing": 5}
 
 
 class CalendarDay(Struct, frozen=True, kw_only=True):
@@ -42,11 +44,12 @@ class CalendarDay(Struct, frozen=True, kw_only=True):
     succeeded: int
     failed: int
     running: int
+    waiting: int
     missing: int
     #: The run that needs attention most: a failed one, else an active one, else the last one.
     run: str | None
     outdated: int = 0
-    #: Why the first of those is outdated.
+    #: Why the first outdated tick, or else the first waiting one, is not done.
     cause: str = ""
 
 
@@ -61,10 +64,9 @@ def read_calendar(
     schedule: Schedule,
     dates: list[datetime.date],
     now: int,
-    causes: Mapping[int, str] | None = None,
+    unfinished: Mapping[int, ShownDate],
 ) -> list[CalendarDay]:
-    """Returns these consecutive days of the schedule with the full name `name`. `causes` has its
-    outdated ticks."""
+    """Returns these consecutive days of the schedule with the full name `name`."""
     if not dates:
         return []
     db, zone, workflow = queries.database, zone_of(schedule), workflow_of(name)
@@ -73,47 +75,40 @@ def read_calendar(
         for day in (*dates, dates[-1] + datetime.timedelta(days=1))
     ]
     deleted, _ = last_deletion(db, workflow)
-    remembered = _remembered_since(db, name)
-    results = tick_results(db, name, max(midnights[0], remembered), midnights[-1] - 1)
-    ticks = sorted(results)
-    since = max(remembered, min([_expected_since(db, name, schedule, deleted), *ticks[:1]]))
+    results = tick_results(db, name, midnights[0], midnights[-1] - 1)
+    # A tick that isn't a date of its own, such as a poller's, shows the outcome of its runs.
+    states = {tick: _STATES[result] for tick, result in results.items()}
+    states |= {tick: date.state for tick, date in unfinished.items()}
+    ticks = sorted(states)
     named = name if is_named(name) else ""
     # A follower has the ticks of what it follows.
     planners = [schedule]
     if schedule.after and (definition := newest_version(queries, workflow)):
         sources = tick_sources(definition, name, partial(newest_version, queries))
         planners = planned_schedules(sources)
-    # Its latest tick isn't missing while it is still waiting for the workflows that it follows.
-    due = now
-    if schedule.after:
-        due = max((previous_tick(each, now + 1) or 0 for each in planners), default=now) - 1
-    outdated = sorted((causes or {}).items())
     found = []
     for day, (begin, end) in zip(dates, itertools.pairwise(midnights), strict=True):
         own = ticks[bisect.bisect_left(ticks, begin) : bisect.bisect_left(ticks, end)]
-        outcomes = [results[tick] for tick in own]
-        planned = expected = _count(planners, begin, min(end - 1, now))
-        if since > begin or due < now:
-            expected = _count(planners, max(since, begin), min(end - 1, due))
-        stale = outdated[
-            bisect.bisect_left(outdated, (begin,)) : bisect.bisect_left(outdated, (end,))
-        ]
-        worst = min(reversed(own), key=results.__getitem__, default=None)
-        row = None
-        if worst is not None:
-            row = db.one(_RUN, (workflow, worst, named, deleted, results[worst] == DONE))
+        counts = Counter(states[tick] for tick in own)
+        run = None
+        if (
+            worst := min(reversed(own), key=lambda x: _URGENCY[states[x]], default=None)
+        ) is not None:
+            has_succeeded = states[worst] in ("done", "outdated")
+            run = db.value(_RUN, (workflow, worst, named, deleted, has_succeeded))
+        explained = [x for state in ("outdated", "waiting") for x in own if states[x] == state]
         found.append(
             CalendarDay(
                 date=day,
-                planned=planned,
-                succeeded=outcomes.count(DONE),
-                failed=outcomes.count(BAD),
-                running=outcomes.count(LIVE),
-                # By count, so that a day stays complete when the schedule moves to another hour.
-                missing=max(0, expected - len(own)),
-                run=None if row is None else row[0],
-                outdated=len(stale),
-                cause=stale[0][1] if stale else "",
+                planned=_count(planners, begin, min(end - 1, now)),
+                succeeded=counts["done"] + counts["outdated"],
+                failed=counts["failed"],
+                running=counts["running"],
+                waiting=counts["waiting"],
+                missing=counts["missing"],
+                run=run,
+                outdated=counts["outdated"],
+                cause=unfinished[explained[0]].why if explained else "",
             )
         )
     return found
@@ -122,26 +117,3 @@ def read_calendar(
 def _count(schedules: Sequence[Schedule], first: int, last: int) -> int:
     counts = (ticks_between(each, first, last, 1)[0] for each in schedules if first <= last)
     return max(counts, default=0)
-
-
-def _expected_since(db: Database, name: str, schedule: Schedule, deleted: int) -> int:
-    """Returns from when on a tick without a run is missing, in wall ms: from the schedule's
-    `start`, or else from the first publication or the first success, whichever is earlier."""
-    if schedule.start:
-        return 0
-    published = db.value(
-        "SELECT applied_at FROM workflow_version WHERE name = ? AND version > ? AND trial = 0"
-        " ORDER BY version LIMIT 1",
-        (workflow_of(name), deleted),
-    )
-    return min((each for each in (published, _first_success(db, name)) if each), default=0)
-
-
-def _remembered_since(db: Database, name: str) -> int:
-    """Returns the time before which the ledger has forgotten the successes, or 0."""
-    row = db.one("SELECT ticks FROM data_name WHERE name = ?", (name_in_data(name),))
-    return _first_success(db, name) if row is not None and row[0] >= MAX_TICKS else 0
-
-
-def _first_success(db: Database, name: str) -> int:
-    return db.value("SELECT min(tick) FROM data WHERE name = ?", (name_in_data(name),)) or 0

@@ -14,6 +14,7 @@ from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.dataset_overview.definitions import Definitions, Edge, Kind, Node, find_edges
 from grampus.ledger.dataset_overview.gaps import Gaps, read_gaps
 from grampus.ledger.dataset_overview.troubles import Trouble, read_troubles
+from grampus.ledger.date_states.summary import current_states
 from grampus.ledger.lineage.queries import read_lineage
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -54,10 +55,11 @@ def read_graph(queries: RunQueries, visible: Visible) -> list[NodeView]:
     """Returns the visible nodes by kind and name. A hidden workflow adds neither nodes nor edges,
     but still counts for the state of what it writes."""
     db, gaps = queries.database, read_gaps(queries, visible)
+    states = current_states(queries)
     with db.transaction():
         definitions = Definitions(db)
         latest = {name: Latest(*rest) for name, *rest in db.query(_LATEST)}
-        troubles = read_troubles(queries, definitions)
+        troubles = read_troubles(queries, definitions, states)
         served = db.query("SELECT model, service FROM served WHERE ended IS NULL")
 
     names, edges, writers = set(latest), set[Edge](), defaultdict[str, set[str]](set)

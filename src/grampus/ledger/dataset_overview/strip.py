@@ -11,7 +11,7 @@ from grampus.domain.datasets.periods import text_of
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.dataset_overview.gaps import read_gaps
 from grampus.ledger.dataset_overview.loader import PRESENT, Loader, find_loader
-from grampus.ledger.links.queries import read_outdated
+from grampus.ledger.date_states.summary import current_states
 from grampus.ledger.runs.partition_rows import as_json
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -34,10 +34,10 @@ class Strip(NamedTuple):
 
 def read_strip(queries: RunQueries, name: str, visible: Visible) -> Strip:
     """Describes the latest version, which has to be partitioned."""
-    db = queries.database
+    db, states = queries.database, current_states(queries).dates.items()
     with db.transaction():
         sizes = msgspec.json.decode(db.value(_SIZES, (name,)), type=dict[str, int])
-        dates = [(workflow_of(each), tick) for each, tick in read_outdated(queries).dates()]
+        dates = [(workflow_of(each), tick) for (each, tick), x in states if x.state == "outdated"]
         outdated = db.query(_OUTDATED, (name, as_json(dates))) if dates else []
         loader = find_loader(queries, name, visible)
     gaps = read_gaps(queries, visible, name).get(name)

@@ -1,22 +1,24 @@
 """Finds what is wrong with datasets. They have no state of their own: it follows from the
-workflows that write them, which can be failing, late or outdated."""
+workflows that write them, and from the states of their dates."""
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Literal, NamedTuple
 
 from grampus.domain.run import TaskState
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
 from grampus.ledger.dataset_overview.definitions import Definitions
-from grampus.ledger.dataset_overview.unwritten import find_unwritten
-from grampus.ledger.links.queries import count_outdated
+from grampus.ledger.date_states.states import DateStates
+from grampus.ledger.date_states.summary import count_states, run_of
 from grampus.ledger.runs.dataset_flow.drafts import is_unpublished, read_drafts
 from grampus.ledger.runs.failing import NewestDate, read_failing, read_recorded, search_runs
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
+#: How many of a schedule's failed dates are examined.
+MAX_FAILED = 20
 _LATE_RUNS = """
 SELECT r.workflow, max(min(r.tick, r.created)), r.id, d.late
 FROM run_deadline d CROSS JOIN run r ON r.id = d.run
@@ -33,20 +35,22 @@ WHERE (workflow = ?1 OR workflow > ?2 AND workflow < ?3) AND tick < ?4
 
 
 class Trouble(NamedTuple):
-    state: Literal["rejected", "failed", "late", "outdated"]
-    #: A workflow, or for outdated dates, the full name of its schedule.
+    state: Literal["rejected", "failed", "late", "missing", "outdated", "updating"]
+    #: A workflow, or if it counts dates, the full name of its schedule.
     writer: str = ""
     run: str = ""
     #: Why it is late.
     reason: str = ""
-    #: How many dates are outdated.
+    #: How many dates are missing, outdated or on their way.
     dates: int = 0
 
 
-def read_troubles(queries: RunQueries, definitions: Definitions) -> dict[str, list[Trouble]]:
+def read_troubles(
+    queries: RunQueries, definitions: Definitions, states: DateStates
+) -> dict[str, list[Trouble]]:
     """Returns the troubles of each dataset that has any, the worst first."""
     db, found = queries.database, defaultdict[str, list[Trouble]](list)
-    for trouble in _of_workflows(queries, definitions):
+    for trouble in _of_workflows(queries, definitions, states):
         if (workflow := definitions.workflows.get(workflow_of(trouble.writer))) is None:
             continue
         names, drafts = definitions.written(*workflow.tasks), set[str]()
@@ -55,25 +59,39 @@ def read_troubles(queries: RunQueries, definitions: Definitions) -> dict[str, li
         elif trouble.run and names:
             names &= _find_unfinished(queries, definitions, trouble.run)
         for name in names:
-            if trouble.state == "failed" and name in drafts:
-                found[name].insert(0, trouble._replace(state="rejected"))
-            else:
+            if trouble.state != "failed":
                 found[name].append(trouble)
-    for writer, workflow in definitions.workflows.items():
-        for name, run in find_unwritten(queries, workflow):
-            if any(each.state in ("rejected", "failed") for each in found.get(name, ())):
-                continue
-            if is_unpublished(db, run) or name in _find_unfinished(queries, definitions, run):
-                found[name].insert(0, Trouble("failed", writer, run))
+            elif not any(x.run and x.writer == trouble.writer for x in found[name]):
+                if name in drafts:
+                    found[name].insert(0, trouble._replace(state="rejected"))
+                else:
+                    found[name].append(trouble)
     return found
 
 
-def _of_workflows(queries: RunQueries, definitions: Definitions) -> Iterator[Trouble]:
-    for name, newest in read_failing(queries.database).items():
+def _of_workflows(
+    queries: RunQueries, definitions: Definitions, states: DateStates
+) -> Iterator[Trouble]:
+    db = queries.database
+    for name, newest in read_failing(db).items():
         yield Trouble("failed", name, newest.run)
-    yield from _read_late(queries.database, definitions)
-    for schedule, dates in count_outdated(queries).items():
-        yield Trouble("outdated", schedule, dates=dates)
+    examined, counts = Counter[str](), count_states(states)
+    for (schedule, _), date in reversed(states.dates.items()):
+        if date.state != "failed":
+            continue
+        examined[schedule] += 1
+        if examined[schedule] <= MAX_FAILED and queries.run_inputs(run_of(date)):
+            yield Trouble("failed", workflow_of(schedule), run_of(date))
+        else:  # Without a look at its run, nobody knows what it has written.
+            counts[schedule]["missing"] += 1
+    yield from _read_late(db, definitions)
+    for state in ("missing", "outdated"):
+        for schedule, each in counts.items():
+            if each[state]:
+                yield Trouble(state, schedule, dates=each[state])
+    for schedule, each in counts.items():
+        if on_their_way := each["running"] + each["waiting"]:
+            yield Trouble("updating", schedule, dates=on_their_way)
 
 
 def _find_unfinished(queries: RunQueries, definitions: Definitions, run: str) -> set[str]:

@@ -34,6 +34,7 @@ from grampus.protocol.visits import MAX_COMMANDS
 from grampus.scheduler.core.placement.failing_workers import judge_failing
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.unserved import find_unserved
+from grampus.scheduler.health.unfinished_dates import UnfinishedDates
 from grampus.scheduler.workers.connections import WorkerConnections
 
 
@@ -42,6 +43,7 @@ class Survey:
 
     def __init__(self, reads: RunReaders, clock: Clock, workers: WorkerConnections) -> None:
         self._query, self._clock, self._workers = reads.query_with_retries, clock, workers
+        self._dates = UnfinishedDates(reads, clock)
         self._may_have_silent = self._may_have_open_keys = True
         #: The schedules that may be skipping ticks. None stands for all.
         self._schedules: set[str] | None = None
@@ -83,6 +85,7 @@ class Survey:
             *self._find_unreported(scheduler, listed),
             *await self._find_unserved(scheduler, listed),
             *await self._find_skipping(),
+            *await self._dates.find(listed),
             *await self._find_private_notebooks(),
             *await self._find_emulated(),
             *rules.judge_exposed(await self._query(list_exposed)),

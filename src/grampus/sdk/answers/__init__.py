@@ -121,6 +121,8 @@ from grampus.sdk.answers.runs import (
     TaskExplanation,
 )
 from grampus.sdk.answers.schedules import (
+    AwaitedDate,
+    Dates,
     HookInfo,
     NewerEvent,
     PlannedTick,
@@ -131,6 +133,7 @@ from grampus.sdk.answers.schedules import (
     SettledEvents,
     Tick,
     TopicEvent,
+    UnfinishedDate,
     UpcomingTick,
 )
 from grampus.sdk.answers.secrets import ConnectionInfo, SecretInfo, VariableInfo
@@ -167,6 +170,7 @@ __all__ = [
     "AddedModel",
     "Applied",
     "Attempt",
+    "AwaitedDate",
     "Backfill",
     "BackfillPreview",
     "BackupsInfo",
@@ -189,6 +193,7 @@ __all__ = [
     "DatasetUndo",
     "DatasetUse",
     "DatasetVersion",
+    "Dates",
     "DependentRun",
     "DeployedDataset",
     "Deployment",
@@ -303,6 +308,7 @@ __all__ = [
     "TopicListener",
     "UndoneDate",
     "UndoneRun",
+    "UnfinishedDate",
     "UnsearchedLog",
     "UpcomingTick",
     "UpkeepInfo",

@@ -21,6 +21,7 @@ class Tick(Struct, frozen=True, kw_only=True):
     `run`: id of the run that was started, or None.
     `at`: when the outcome was decided.
     `event`, `topic`: number and topic of the event; None and "" for a planned tick.
+    `state`: the present state of its date, if it is one. `why`: why that isn't `done`.
     `outdated`: why it is outdated, or "".
     `kept`: whether the event stays for a replay. `group`: its value of `overlap_by`.
     """
@@ -38,6 +39,45 @@ class Tick(Struct, frozen=True, kw_only=True):
     outdated: str = ""
     kept: bool = False
     group: str = ""
+    state: str | None = None
+    why: str = ""
+
+
+class AwaitedDate(Struct, frozen=True, kw_only=True):
+    """A date that another one waits for."""
+
+    schedule: str
+    tick: datetime
+
+
+class UnfinishedDate(Struct, frozen=True, kw_only=True):
+    """A due date that isn't done.
+
+    `local`: its tick in the time zone of the schedule, with its offset.
+    `state`: `running`, `waiting`, `failed`, `missing` or `outdated`.
+    `run`: its newest run, or None if it has none or that has succeeded.
+    `waits_for`: up to 20 unfinished dates that it uses.
+    """
+
+    schedule: str
+    tick: datetime
+    local: str
+    state: str
+    why: str
+    run: str | None = None
+    waits_for: list[AwaitedDate] = []
+
+
+class Dates(Struct, frozen=True, kw_only=True):
+    """The dates of a pipeline.
+
+    `schedules`: for each schedule, how many of its dates have each state.
+    `unfinished`: the oldest dates that aren't done. `more`: how many others there are.
+    """
+
+    schedules: dict[str, dict[str, int]]
+    unfinished: list[UnfinishedDate]
+    more: int
 
 
 class PlannedTick(Struct, frozen=True, kw_only=True):

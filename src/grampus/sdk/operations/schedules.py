@@ -7,7 +7,14 @@ from datetime import datetime
 
 import msgspec
 
-from grampus.sdk.answers import PlannedTick, ResumedSchedule, ScheduleInfo, Tick, UpcomingTick
+from grampus.sdk.answers import (
+    Dates,
+    PlannedTick,
+    ResumedSchedule,
+    ScheduleInfo,
+    Tick,
+    UpcomingTick,
+)
 from grampus.sdk.answers.schedules import ProjectSchedules, SettledEvents
 from grampus.sdk.http.naming import segment, utc_text
 from grampus.sdk.operations.base import Operations
@@ -44,6 +51,11 @@ class ScheduleOperations(Operations):
     def ticks(self, name: str, limit: int | None = None) -> Iterator[Tick]:
         """Yields the past planned starts of a schedule with their outcome, newest first."""
         return self._api.pages(f"/schedules/{segment(name)}/ticks", Tick, limit=limit)
+
+    def dates(self, workflow: str = "", limit: int = 50) -> Dates:
+        """Returns the states of the dates of a workflow and of all that depend on it, or of all
+        workflows. It lists up to `limit` unfinished ones. Raises NotFound."""
+        return self._api.get("/dates", Dates, {"workflow": workflow, "limit": limit})
 
     def pause_schedule(
         self, name: str, *, until: datetime | None = None, force: bool = False

@@ -12,7 +12,6 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import responses
 from grampus.api.requests import paging
 from grampus.api.requests.ledger_tag import NOT_MODIFIED, TheTag
-from grampus.api.reruns.outdated_views import count_by_workflow, describe_ticks
 from grampus.api.responses import respond, run_brief
 from grampus.api.rights.rights import TheRights
 from grampus.api.router import may_be_heavy
@@ -26,6 +25,7 @@ from grampus.api.schemas.workflows.explore import (
 )
 from grampus.domain.schedules.words import describe_schedule
 from grampus.ledger.backfills.calendar import read_calendar, zone_of
+from grampus.ledger.date_states.summary import count_by_workflow, describe_ticks
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.workflow_search import FoundWorkflow, Search, search_workflows
 
@@ -64,12 +64,13 @@ async def search(
     found = await backend.reads.query(search_workflows, wanted, rights.visible, offset, limit)
     more = paging.of_seq(offset + limit) if limit and offset + limit < len(found.names) else None
 
-    outdated = await backend.reads.query(count_by_workflow)
+    dates = await backend.reads.query(count_by_workflow)
     failing = await backend.reads.query(RunQueries.failing_workflows)
 
     def answer() -> Response:
         items = [
-            _found_answer(each, outdated[each.name], each.name in failing) for each in found.items
+            _found_answer(each, dates[each.name]["outdated"], each.name in failing)
+            for each in found.items
         ]
         return respond(WorkflowSearchPage.of(found, items=items, next=more), headers=etag.headers)
 
@@ -97,7 +98,7 @@ def _found_answer(view: FoundWorkflow, outdated: int, failing: bool) -> FoundWor
 @router.get(
     "/schedules/{name:path}/calendar",
     operation_id="getCalendar",
-    summary="Show which days have succeeded or failed, or are missing or outdated",
+    summary="Show which days are done, and the states of the others",
     description="Days are in the schedule's time zone. Successes are remembered after their runs"
     " are deleted.",
     tags=["schedules"],
@@ -123,6 +124,6 @@ async def get_calendar(
     if year is not None:
         first, last = datetime.date(year, 1, 1), datetime.date(year, 12, 31)
     dates = [first + datetime.timedelta(days=n) for n in range((last - first).days + 1)]
-    causes = await backend.reads.query(describe_ticks, name, rights.visible)
-    found = await backend.reads.query(read_calendar, name, schedule, dates, now, causes)
+    states = await backend.reads.query(describe_ticks, name, rights.visible)
+    found = await backend.reads.query(read_calendar, name, schedule, dates, now, states)
     return CalendarAnswer(tz=zone.key, today=today, days=[CalendarDayAnswer.of(d) for d in found])

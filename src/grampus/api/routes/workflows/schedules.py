@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import heapq
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from heapq import heappop, heappush
 from typing import Annotated
 
@@ -21,7 +20,6 @@ from grampus.api.requests.pauses import Force, Until, pause_until
 from grampus.api.requests.recording import record
 from grampus.api.requests.time_parameters import TIME_SCHEMA, read_time
 from grampus.api.reruns.done_elsewhere import describe_needed, describe_sensors, plan_carry_over
-from grampus.api.reruns.outdated_views import describe_ticks
 from grampus.api.responses import local_text, respond
 from grampus.api.rights.rights import TheRights
 from grampus.api.router import may_be_heavy
@@ -44,10 +42,10 @@ from grampus.domain.schedules.schedule_names import no_schedule, workflow_of
 from grampus.domain.schedules.words import describe_schedule
 from grampus.errors import InvalidInput, NotFound, Problem
 from grampus.ledger.assets.queries import explain_wait, with_asset_runs
-from grampus.ledger.backfills.repairs import find_source
+from grampus.ledger.date_states.summary import ShownDate, count_outdated
+from grampus.ledger.date_states.ticks import with_states
 from grampus.ledger.following.queries import unfinished_periods
 from grampus.ledger.following.views import describe_progress
-from grampus.ledger.links.queries import count_outdated
 from grampus.ledger.runs.commands import PauseSchedule
 from grampus.ledger.runs.dag_rows import NEVER_RESUMED
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -100,9 +98,11 @@ def schedule_answer(view: ScheduleView, held: str, outdated: int = 0) -> Schedul
     )
 
 
-def tick_answer(view: TickView, tz: str, outdated: str = "") -> TickAnswer:
-    local = local_text(view.tick, tz)
-    return TickAnswer.of(view, local=local, run=view.run or None, outdated=outdated)
+def tick_answer(view: TickView, tz: str, date: ShownDate | None = None) -> TickAnswer:
+    state, why = (date.state, date.why) if date else (None, "")
+    outdated = why if state == "outdated" else ""
+    local, run = local_text(view.tick, tz), view.run or None
+    return TickAnswer.of(view, local=local, run=run, state=state, why=why, outdated=outdated)
 
 
 async def find_schedule(backend: Backend, name: str) -> ScheduleView:
@@ -252,7 +252,7 @@ def find_upcoming_ticks(
     description="Each tick is one item. Consecutive ticks that were missed or paused share one"
     " item. If the schedule follows a topic, the items are its events; consecutive ones without a"
     " run share one. If it starts after other workflows, the first items are periods that wait."
-    " Outdated ticks are listed even if a backfill or a user has started them.",
+    " Dates are also listed if a backfill or a user has started them.",
     responses=responses("not-found"),
 )
 @may_be_heavy
@@ -269,16 +269,19 @@ async def list_ticks(
         query = RunQueries.event_starts
     before = paging.read_seq(cursor)
     views = await backend.reads.query(query, name, limit + 1, before)
-    causes: dict[int, str] = {}
+    dates: dict[int, ShownDate] = {}
     if view.schedule.event is None:
-        causes = await backend.reads.query(describe_ticks, name, rights.visible)
-        views = await backend.reads.query(_with_outdated, name, views, causes, before, limit + 1)
+        views, dates = await backend.reads.query(
+            with_states, name, views, before, limit + 1, rights.visible
+        )
     if view.schedule.assets:
         views = await backend.reads.query(with_asset_runs, name, views, before, limit + 1)
     more = paging.of_seq(views[limit - 1].key) if len(views) > limit else None
-    items = [tick_answer(v, tz, causes.get(v.tick, "")) for v in views[:limit]]
+    items = [tick_answer(v, tz, dates.get(v.tick)) for v in views[:limit]]
     if view.schedule.per is not None and cursor is None:
-        items = [*await _waiting_periods(backend, view), *items]
+        periods = await _waiting_periods(backend, view)
+        listed = {each.tick for each in items}
+        items = [*(each for each in periods if each.tick not in listed), *items]
     if view.schedule.assets and cursor is None:
         now, why = (
             backend.clock.now(),
@@ -287,27 +290,6 @@ async def list_ticks(
         wait = TickView(tick=now, last=now, count=1, outcome="waiting", run="", reason=why, at=now)
         items.insert(0, tick_answer(wait, tz))
     return TickPage(items=items, next=more)
-
-
-def _with_outdated(
-    queries: RunQueries,
-    name: str,
-    views: list[TickView],
-    outdated: Iterable[int],
-    before: int | None,
-    limit: int,
-) -> list[TickView]:
-    """Adds the outdated ticks that the schedule hasn't started itself, such as a backfill's."""
-    by_tick = {view.tick: view for view in views}
-    earlier = (tick for tick in outdated if before is None or tick < before)
-    for tick in heapq.nlargest(limit, earlier):
-        if tick not in by_tick:
-            run = find_source(queries.database, name, tick) or ""
-            reason = "started by a backfill or by hand"
-            by_tick[tick] = TickView(
-                tick=tick, last=tick, count=1, outcome="run", run=run, reason=reason, at=tick
-            )
-    return [by_tick[tick] for tick in heapq.nlargest(limit, by_tick)]
 
 
 async def _waiting_periods(backend: Backend, view: ScheduleView) -> list[TickAnswer]:

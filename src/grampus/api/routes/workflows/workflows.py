@@ -24,7 +24,6 @@ from grampus.api.requests.label_filter import Owners, Tags, read_label_filter
 from grampus.api.requests.pauses import Force, Until, pause_until
 from grampus.api.requests.resumed_bodies import read_resumable
 from grampus.api.requests.version_support import propose_newer
-from grampus.api.reruns.outdated_views import count_by_workflow
 from grampus.api.responses import workflow_answer
 from grampus.api.rights.rights import TheRights, rights_of
 from grampus.api.rights.uploads import TheUploads
@@ -43,6 +42,7 @@ from grampus.api.schemas.workflows.workflows import (
 from grampus.domain.access.roles import Role
 from grampus.domain.required_version import describe_new_features, required_apply_version
 from grampus.errors import NotFound, Refused
+from grampus.ledger.date_states.summary import count_by_workflow
 from grampus.ledger.deployments.queries import read_origin
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
@@ -123,11 +123,11 @@ async def list_workflows(
     query = backend.reads.query
     views = await query(RunQueries.workflows, limit + 1, after, rights.visible, labels)
     more = paging.of_name(views[limit - 1].name) if len(views) > limit else None
-    outdated = await query(count_by_workflow)
+    dates = await query(count_by_workflow)
     failing = await query(RunQueries.failing_workflows)
     items = [
         workflow_answer(each, with_tasks=view == "full").model_copy(
-            update={"outdated": outdated[each.name], "failing": each.name in failing}
+            update={"outdated": dates[each.name]["outdated"], "failing": each.name in failing}
         )
         for each in views[:limit]
     ]

@@ -46,17 +46,17 @@ class WorkflowSearchPage(Answer):
 
 
 class CalendarDayAnswer(Answer):
-    """The ticks of one day. If a tick has several runs, the best outcome counts."""
+    """The ticks of one day. Each has the state that `GET /api/v1/dates` gives it."""
 
     date: datetime.date
     planned: int = Field(description="Ticks of the current schedule on this day, up to now.")
-    succeeded: int
+    succeeded: int = Field(description="Ticks that are done or outdated.")
     failed: int
-    running: int = Field(description="Ticks with a queued, running or paused run.")
+    running: int
+    waiting: int = Field(default=0, description="Ticks that wait for their turn or their inputs.")
     missing: int = Field(
-        description="Planned ticks with no run, or only cancelled or deleted unsuccessful ones."
-        " Unless the schedule has a `start`, ticks from before the workflow was published or first"
-        " ran don't count."
+        description="Due ticks that have no run, or a cancelled one. Ticks from before the schedule"
+        " went live are only due if somebody has asked for them."
     )
     run: RunIdText | None = Field(
         description="A failed run of the day, else an active one, else its last one."
@@ -64,7 +64,10 @@ class CalendarDayAnswer(Answer):
     outdated: int = Field(
         default=0, description="Ticks that used something which has run again since."
     )
-    cause: str = Field(default="", description="Why the first of those is outdated.")
+    cause: str = Field(
+        default="",
+        description="Why the first outdated tick, or else the first waiting one, is not done.",
+    )
 
 
 class CalendarAnswer(Answer):

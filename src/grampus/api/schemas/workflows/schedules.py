@@ -7,6 +7,7 @@ from typing import Any, Literal
 from pydantic import Field
 
 from grampus.api.schemas.base import Answer, PauseEnd, RunIdText, Time
+from grampus.ledger.date_states.states import State
 
 
 class TickAnswer(Answer):
@@ -32,6 +33,12 @@ class TickAnswer(Answer):
     event: int | None = Field(description="Number of the event; null for a planned tick.")
     topic: str = Field(description="Topic of the event; empty for a planned tick.")
     outdated: str = Field(default="", description="Why the tick is outdated; empty if it isn't.")
+    state: State | None = Field(
+        default=None,
+        description="The present state of the date, or of the first unfinished one of several."
+        " Null for events, and for ticks that a later one makes up for.",
+    )
+    why: str = Field(default="", description="Why it isn't done.")
     kept: bool = Field(default=False, description="Whether the event stays for a replay.")
     group: str = Field(default="", description="The event's value of `overlap_by`.")
 
