@@ -2,7 +2,15 @@ import { expect, test } from "vitest"
 import type { CalendarDay } from "../api/types"
 import { describeDay, gapsOf, select, stateOf, toMonths } from "./days"
 
-const COUNTS = { planned: 0, succeeded: 0, failed: 0, running: 0, missing: 0, outdated: 0 }
+const COUNTS = {
+  planned: 0,
+  succeeded: 0,
+  failed: 0,
+  running: 0,
+  waiting: 0,
+  missing: 0,
+  outdated: 0,
+}
 const NOTHING = { ...COUNTS, run: null, cause: "" }
 const day = (date: string, fields: Partial<CalendarDay> = {}) => ({ ...NOTHING, date, ...fields })
 
