@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from grampus.domain.datasets.date_names import common_part, name_date
+from grampus.domain.datasets.date_names import common_part
+from grampus.domain.flow.date_naming import name_date
 from grampus.domain.schedules.window import Window
 from grampus.domain.workflow import DatasetWrite, Param, Shell, StartWorkflow, Task, Workflow
 

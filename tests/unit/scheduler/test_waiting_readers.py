@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from grampus.ledger.datasets.awaited_dates import read_awaited_dates
+from grampus.ledger.date_states.awaited_dates import read_awaited_dates
 from grampus.scheduler.core.waiting_reasons.explain import explain
 from tests.support.worlds.reading_site import NIGHTLY, TODAY, YESTERDAY, days, march, task
 

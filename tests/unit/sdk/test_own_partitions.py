@@ -138,8 +138,6 @@ def test_reads_that_pass(reads, fields):
         (MONTH, {"schedule": {"after": "load"}}),
         (MONTH, {"schedule": {"monthly": {"cron": MONTHLY}, "daily": {"cron": DAILY}}}),
         (MONTH, {"schedule": {"cron": DAILY, "end": "2020-01-01"}}),
-        (DAY, {"schedule": HOURLY}),
-        (DAY, {"schedule": {"every": "12h"}}),
         ("", {"schedule": {"event": "files", "followers": True}}),
     ],
 )
@@ -151,6 +149,13 @@ def test_reads_that_are_refused_and_their_cures(reads, fields):
     assert any("@latest" in key for cure in cures for key in cure)
     for cure in cures:
         assert refusals(writer(), reader(cure, **fields)) == []
+
+
+@pytest.mark.parametrize("schedule", [HOURLY, {"every": "12h"}])
+def test_several_ticks_can_read_one_day_only_if_it_is_written_once(schedule):
+    assert refusals(writer(), reader(DAY, schedule)) == []
+    (refusal,) = refusals(writer(schedule=schedule), reader(DAY, schedule))
+    assert "for its own day" not in refusal
 
 
 def test_a_follower_and_a_sub_workflow_have_the_ticks_of_the_other_workflow():

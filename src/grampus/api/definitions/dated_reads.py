@@ -1,5 +1,5 @@
-"""Refuses to publish a workflow whose dates would fail for what they read, or whose tasks would
-get other data than its version from the earlier data rules gave them.
+"""Refuses to publish a workflow whose dates would fail for what they read or write, or whose tasks
+would get other data than its version from the earlier data rules gave them.
 
 The caller's right to read each dataset has been checked before, and only the writers that they may
 see count. So a refusal tells them nothing about another team that they couldn't look up.
@@ -16,18 +16,21 @@ from grampus.api.backend import Backend
 from grampus.domain.access.visible import Visible
 from grampus.domain.datasets.latest import written_by
 from grampus.domain.flow.own_partitions import TICKS, Dates, daily, unexplained_reads
+from grampus.domain.validation.clock_changes import check_repeated_hours
 from grampus.domain.validation.dated_reads import (
     check_reads,
     datasets_to_check,
     find_known_dates,
+    find_ticks_among,
     find_written_examples,
 )
 from grampus.domain.validation.earlier_definitions import check_successor, implied_dates
-from grampus.domain.workflow import Workflow
+from grampus.domain.workflow import Schedule, Workflow
 from grampus.errors import Problem
 from grampus.ledger.datasets.earlier_workflows import read_earlier
 from grampus.ledger.datasets.users import find_users
 from grampus.ledger.runs.dataset_rows import latest_key
+from grampus.ledger.runs.queries.dataset_writers import find_writing_workflows
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.queries.work.dated_reads import read_example
@@ -47,6 +50,10 @@ class _Known(NamedTuple):
     writers: list[Workflow]
     #: The published versions from the earlier data rules, by name.
     earlier: dict[str, Workflow]
+    #: The ticks of each dataset's writers, once these workflows are published.
+    writer_ticks: dict[str, list[Schedule]]
+    #: By the name of a writer.
+    collisions: dict[str, list[Problem]]
 
 
 async def check_dated_reads(
@@ -55,7 +62,7 @@ async def check_dated_reads(
     """Returns the problems of workflows that are published together, by name."""
     known = await backend.reads.query(_read_known, workflows, visible)
     if not (known.dates or known.earlier):
-        return {}
+        return known.collisions
     for reader in (each for each in workflows if each.name in known.dates):
         reads = (x for task in reader.tasks for x in unexplained_reads(task).values())
         names = sum(len(read.partitions) for read in reads)
@@ -71,10 +78,19 @@ def _read_known(queries: RunQueries, workflows: Sequence[Workflow], visible: Vis
     for each in (x for x in readers if x.name in earlier and x.name not in dates):
         if implied_dates(earlier[each.name]):
             dates[each.name] = daily(each)
-    known, db = _Known(dates, {}, set(), list(workflows), earlier), queries.database
-    own = {each.name for each in workflows}
+    known, db = _Known(dates, {}, set(), list(workflows), earlier, {}, {}), queries.database
+    own = {each.name: each for each in workflows}
+
+    def find(name: str) -> Workflow | None:
+        return own.get(name) or newest_version(queries, name)
+
+    for each in workflows:
+        if problems := list(check_repeated_hours(each, find)):
+            known.collisions[each.name] = problems
     written = {name for each in workflows for task in each.tasks for name in written_by(task)}
     for name in sorted({x for w in workflows if w.name in dates for x in datasets_to_check(w)}):
+        stored = (x for x in find_writing_workflows(queries, name) if x.name not in own)
+        known.writer_ticks[name] = find_ticks_among([*workflows, *stored], name, find)
         if not (key := latest_key(db, name, "")).version:
             known.missing.add(name)
             users = [] if name in written else find_users(queries, name, visible)
@@ -87,10 +103,12 @@ def _read_known(queries: RunQueries, workflows: Sequence[Workflow], visible: Vis
 
 def _find_problems(workflows: Sequence[Workflow], known: _Known) -> dict[str, list[Problem]]:
     examples = known.examples | find_written_examples(known.writers, known.missing)
-    found: dict[str, list[Problem]] = {each.name: [] for each in workflows}
+    found: dict[str, list[Problem]] = {x.name: known.collisions.get(x.name, []) for x in workflows}
     for each in workflows:
         if each.name in known.dates:
-            found[each.name] += check_reads(each, known.dates[each.name], examples)
+            found[each.name] += check_reads(
+                each, known.dates[each.name], examples, known.writer_ticks
+            )
         if each.name in known.earlier:
             found[each.name] += check_successor(known.earlier[each.name], each)
     return {name: problems for name, problems in found.items() if problems}

@@ -16,11 +16,12 @@ from grampus.domain.flow.own_partitions import (
     INSERTION,
     Dates,
     find_repeating,
+    is_lookup,
     passes,
 )
 from grampus.domain.scalars.stored_reason import MAX_REASON_CHARS, storable_reason
 from grampus.domain.templates.template import is_template, references_in
-from grampus.domain.workflow import RESULT_CALL, DatasetRead, Python, Task, Workflow
+from grampus.domain.workflow import RESULT_CALL, DatasetRead, Python, Schedule, Task, Workflow
 
 _ISO = "%Y-%m-%d"
 #: The format of a level, by a pattern for the level. The first that matches counts.
@@ -51,6 +52,8 @@ class DatedRead(Struct, frozen=True):
     #: True if Python code of the workflow computes a name, so its author has never written the
     #: template.
     is_computed: bool = False
+    #: The ticks of the dataset's writers, if somebody has looked for them.
+    writers: Sequence[Schedule] = ()
 
     @classmethod
     def of(
@@ -64,16 +67,19 @@ class DatedRead(Struct, frozen=True):
         is_computed = any(isinstance(x, Python) and x.call == RESULT_CALL for x in actions)
         return cls(task.name, dataset, read, dates, example, is_computed)
 
+    def _is_allowed(self) -> bool:
+        return passes(self.read, self.dates) or is_lookup(self.read, self.dates, self.writers)
+
     def refusal(self) -> str:
         """Returns "" if it passes."""
-        if passes(self.read, self.dates):
+        if self._is_allowed():
             return ""
         return self._sentence(self._cures())
 
     def reason(self) -> str:
         """Like `refusal`, but leaves out the first cures while it is too long for a task's reason.
         A line that is cut off couldn't be pasted."""
-        if passes(self.read, self.dates):
+        if self._is_allowed():
             return ""
         cures = self._cures()
         while len(cures) > 1 and len(self._sentence(cures)) > MAX_REASON_CHARS:

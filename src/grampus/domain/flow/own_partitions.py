@@ -2,13 +2,14 @@
 
 It applies when a run with a date reads a partitioned dataset, which the callers find out. Each name
 is rendered for consecutive ticks, and no result may repeat. A list is one result, so windows can
-overlap. Only the definition counts, so a read passes for all dates or for none.
+overlap. A name may repeat if it doesn't for the ticks of the dataset's writers. Only definitions
+count, so a read passes for all dates or for none.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import pairwise
 from typing import Any
@@ -86,6 +87,25 @@ def passes(read: DatasetRead, dates: Sequence[Dates]) -> bool:
     """Returns True if each date names its own partitions. See `is_quick` before you call this in a
     server."""
     return bool(read.partitions) and not find_repeating(read, dates)
+
+
+def find_writer_ticks(writers: Iterable[Workflow], find: Find) -> list[Schedule]:
+    """Returns the ticks of a dataset's writers, or none if an event can start one at any time."""
+    found: list[Schedule] = []
+    for writer in writers:
+        if any(each.event is not None for each in schedules_of(writer).values()):
+            return []
+        found += (x.ticks for x in find_dates(writer, writer, find) if x.ticks not in found)
+    return found
+
+
+def is_lookup(read: DatasetRead, dates: Sequence[Dates], writers: Sequence[Schedule]) -> bool:
+    """Returns True if the names that dates share change with every tick of the dataset's writers,
+    like a month's rates. All those dates then get the same rows, whenever they run."""
+    if not writers:
+        return False
+    shared = replace(read, partitions=tuple(find_repeating(read, dates)))
+    return passes(shared, [replace(each, ticks=ticks) for each in dates for ticks in writers])
 
 
 def is_quick(read: DatasetRead, dates: Sequence[Dates]) -> bool:

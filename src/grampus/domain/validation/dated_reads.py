@@ -8,6 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
+from msgspec.structs import replace
+
+from grampus.domain.datasets.latest import written_by
 from grampus.domain.datasets.options import uses_of
 from grampus.domain.datasets.partition_names import takes_all
 from grampus.domain.flow.own_partition_advice import DatedRead
@@ -15,13 +18,15 @@ from grampus.domain.flow.own_partitions import (
     Dates,
     daily,
     find_dates,
+    find_writer_ticks,
     render,
     scopes_of,
     unexplained_reads,
 )
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.schedules.window import Find, tick_sources
-from grampus.domain.workflow import StartWorkflow, Workflow
+from grampus.domain.validation.clock_changes import check_repeated_hours
+from grampus.domain.workflow import Schedule, StartWorkflow, Workflow
 from grampus.errors import Problem
 
 
@@ -61,6 +66,13 @@ def _started_by(top: Workflow, workflows: Mapping[str, Workflow]) -> set[str]:
     return found
 
 
+def find_ticks_among(workflows: Sequence[Workflow], dataset: str, find: Find) -> list[Schedule]:
+    """Returns the ticks at which these workflows, or their sub-workflows, write a dataset."""
+    by_name = {each.name: each for each in workflows}
+    direct = {x.name for x in workflows if any(dataset in written_by(task) for task in x.tasks)}
+    return find_writer_ticks((x for x in workflows if direct & _started_by(x, by_name)), find)
+
+
 def find_written_examples(workflows: Iterable[Workflow], names: Collection[str]) -> dict[str, str]:
     """Returns those of the datasets whose partitions these workflows write, each with the name of
     such a partition, or ""."""
@@ -80,12 +92,17 @@ def _example(name: str, writer: Workflow) -> str:
 
 
 def check_reads(
-    workflow: Workflow, dates: list[Dates], examples: Mapping[str, str]
+    workflow: Workflow,
+    dates: list[Dates],
+    examples: Mapping[str, str],
+    writers: Mapping[str, Sequence[Schedule]],
 ) -> Iterator[Problem]:
-    """`examples` has the datasets that are partitioned, as `DatedRead.example`."""
+    """`examples` has the datasets that are partitioned, as `DatedRead.example`, and `writers` the
+    ticks of their writers."""
     for task in workflow.tasks:
         for name in (name for name in unexplained_reads(task) if name in examples):
-            if text := DatedRead.of(workflow, task, name, dates, examples[name]).refusal():
+            read = DatedRead.of(workflow, task, name, dates, examples[name])
+            if text := replace(read, writers=writers.get(name, ())).refusal():
                 yield Problem(text, field=f"tasks.{task.name}.reads")
 
 
@@ -94,6 +111,11 @@ def check_together(workflows: Sequence[Workflow]) -> Iterator[tuple[Workflow, Pr
     dates = find_known_dates(workflows, lambda name: None)
     readers = [each for each in workflows if each.name in dates]
     examples = find_written_examples(workflows, set().union(*map(datasets_to_check, readers)))
+    find = {each.name: each for each in workflows}.get
+    writers = {name: find_ticks_among(workflows, name, find) for name in examples}
     for reader in readers:
-        for problem in check_reads(reader, dates[reader.name], examples):
+        for problem in check_reads(reader, dates[reader.name], examples, writers):
             yield reader, problem
+    for workflow in workflows:
+        for problem in check_repeated_hours(workflow, find):
+            yield workflow, problem

@@ -10,7 +10,8 @@ from zoneinfo import ZoneInfoNotFoundError
 
 import msgspec
 
-from grampus.domain.datasets.date_names import NamedUse, name_date, name_run
+from grampus.domain.datasets.date_names import NamedUse
+from grampus.domain.flow.date_naming import name_date, name_run
 from grampus.domain.schedules.schedule_names import find_schedule, workflow_of
 from grampus.domain.schedules.window import own_window
 from grampus.domain.workflow import Schedule

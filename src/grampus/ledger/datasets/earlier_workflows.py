@@ -17,7 +17,7 @@ from grampus.ledger.runs.graph_cache import read_definition
 from grampus.ledger.runs.partition_rows import as_json
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
-from grampus.ledger.runs.queries.work.dated_reads import read_example
+from grampus.ledger.runs.queries.work.dated_reads import read_example, read_writer_ticks
 
 _EARLIER = """
 SELECT w.name, v.content FROM json_each(?) j CROSS JOIN workflow w ON w.name = j.value
@@ -60,7 +60,8 @@ def judge_earlier(queries: RunQueries, name: str) -> Condition | None:
     dates = own_dates or implied_dates(workflow)
     written = sorted({dataset for task in workflow.tasks for dataset in written_by(task)})
     remedy, severity = "publish it again", "warning"
-    if refused := next(check_reads(workflow, dates or daily(workflow), tables), None):
+    writers = {dataset: read_writer_ticks(queries, dataset) for dataset in tables}
+    if refused := next(check_reads(workflow, dates or daily(workflow), tables, writers), None):
         change = f"its runs with a date fail, because {refused.field} is the same for two dates"
         remedy = "name each date's own partitions there, or read @latest, and publish it again"
         if dates:

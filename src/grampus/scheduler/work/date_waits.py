@@ -10,7 +10,7 @@ from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.schedules.tick_names import describe_tick, tick_argument
 from grampus.domain.schedules.window import common_zone, tick_sources
-from grampus.ledger.datasets.awaited_dates import AwaitedDate, DateSearch
+from grampus.ledger.date_states.awaited_dates import AwaitedDate, DateSearch
 from grampus.ledger.runs.dataset_flow.inputs import read_levels
 from grampus.ledger.runs.queries.places import Places
 from grampus.ledger.runs.queries.queries import RunQueries

@@ -21,9 +21,9 @@ from grampus.domain.flow.partitions import NamedPartitions, name_partitions
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.templates.template import is_simple
 from grampus.ledger.apply_versions import DATES_VERSION
-from grampus.ledger.datasets.awaited_dates import DateSearch
 from grampus.ledger.datasets.empty_partitions import Lack, judge_lack
 from grampus.ledger.datasets.partition_reads import read_reader
+from grampus.ledger.date_states.awaited_dates import DateSearch
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.flow_commands import AddSelectors, DecideWaits, WaitDecision
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -97,7 +97,7 @@ async def refuse_reads(
         if (key := hashlib.sha256(msgspec.json.encode(each)).digest()) not in known:
             if len(known) >= _MAX_KNOWN:
                 known.clear()
-            if is_quick(each.read, each.dates):
+            if is_quick(each.read, each.dates * (1 + len(each.writers))):
                 known[key] = each.reason()
             else:
                 known[key] = await evaluator.ask(ReadQuestion(each), str)

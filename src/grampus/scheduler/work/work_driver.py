@@ -42,6 +42,7 @@ from grampus.ledger.runs.events import TaskWork
 from grampus.ledger.runs.flow_commands import MAX_DECISIONS, DecideTasks, Decision
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
+from grampus.ledger.runs.queries.work.dated_reads import add_writers
 from grampus.ledger.runs.queries.work.open_work import OpenWork, open_work, read_work
 from grampus.scheduler.expressions.evaluator import EvaluationFailed, Evaluator, ExpressionFailed
 from grampus.scheduler.expressions.process import ConditionQuestion, ListQuestion, TextQuestion
@@ -379,8 +380,10 @@ class WorkDriver:
     async def _name_partitions(self, epoch: int, work: OpenWork, scope: Scope) -> Condition:
         from grampus.scheduler.work.partition_work import refuse_reads, store_partitions
 
-        if reason := await refuse_reads(self._evaluator, work.dated_reads, self._read_refusals):
-            return Condition("fail", reason)
+        if await refuse_reads(self._evaluator, work.dated_reads, self._read_refusals):
+            reads = await self._reads.query_with_retries(add_writers, work.dated_reads)
+            if reason := await refuse_reads(self._evaluator, reads, self._read_refusals):
+                return Condition("fail", reason)
         named = await store_partitions(
             self._evaluator, self._proposer, self._reads, self._clock, epoch, work, scope
         )

@@ -11,7 +11,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.flow.own_partitions import daily, find_dates
-from grampus.domain.validation.dated_reads import check_reads, datasets_to_check
+from grampus.domain.validation.dated_reads import check_reads, datasets_to_check, find_ticks_among
 from grampus.domain.workflow import Workflow, read_workflow
 from grampus.errors import Forbidden, NotFound
 from grampus.sdk.answers import WorkflowInfo
@@ -38,9 +38,10 @@ def describe_failing_readers(api: Documents, name: str, version: int) -> Iterato
             return
         files = api.pages(f"{path}/versions/{version}/files", DatasetFile, {}, limit=_SAMPLED_FILES)
         example = max((posixpath.dirname(file.path) for file in files), key=len, default="")
+        writers = {name: find_ticks_among(list(filter(None, map(find, users))), name, find)}
         for reader in readers:
             dates = find_dates(reader, reader, find) or daily(reader)
-            for problem in check_reads(reader, dates, {name: example}):
+            for problem in check_reads(reader, dates, {name: example}, writers):
                 yield f"after the conversion, dates of {reader.name} would fail: {problem.message}"
 
 

@@ -2,14 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import lru_cache, partial
 
 import msgspec
+from msgspec.structs import replace
 
 from grampus.domain.flow.elements import task_index
 from grampus.domain.flow.own_partition_advice import DatedRead
-from grampus.domain.flow.own_partitions import Dates, daily, find_dates, unexplained_reads
+from grampus.domain.flow.own_partitions import (
+    Dates,
+    daily,
+    find_dates,
+    find_writer_ticks,
+    unexplained_reads,
+)
 from grampus.domain.validation.earlier_definitions import implied_dates
+from grampus.domain.workflow import Schedule
 from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_flow.earlier_rules import has_earlier_rules
 from grampus.ledger.runs.dataset_flow.inputs import read_levels
@@ -17,6 +26,7 @@ from grampus.ledger.runs.dataset_flow.writes import has_date
 from grampus.ledger.runs.dataset_rows import VersionKey, latest_key
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import read_layers, read_shape
+from grampus.ledger.runs.queries.dataset_writers import find_writing_workflows
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version, read_window
 from grampus.storage.sqlite import Database
@@ -55,7 +65,19 @@ def refuse_at_start(queries: RunQueries, graph: Graph, run: str, index: int) -> 
     hasn't checked when it named the task's partitions: those of a bare name, and those of a task
     that may have become ready under the earlier rules."""
     found = find_dated_reads(queries, graph, run, index, only_bare=bool(graph.workflow.data_rules))
-    return next(filter(None, (_reason_of(msgspec.json.encode(each)) for each in found)), "")
+    refused = [each for each in found if _reason_of(msgspec.json.encode(each))]
+    reasons = (_reason_of(msgspec.json.encode(each)) for each in add_writers(queries, refused))
+    return next(filter(None, reasons), "")
+
+
+def add_writers(queries: RunQueries, reads: Sequence[DatedRead]) -> list[DatedRead]:
+    """This searches all workflows, so call it only for reads that are refused without it."""
+    return [replace(each, writers=read_writer_ticks(queries, each.dataset)) for each in reads]
+
+
+def read_writer_ticks(queries: RunQueries, dataset: str) -> list[Schedule]:
+    writers = find_writing_workflows(queries, dataset)
+    return find_writer_ticks(writers, partial(newest_version, queries))
 
 
 @lru_cache(maxsize=256)

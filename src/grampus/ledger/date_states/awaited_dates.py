@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import cache
+from functools import cache, partial
 from typing import NamedTuple
 
 import msgspec
@@ -19,19 +19,14 @@ from grampus.ledger.datasets.date_names import read_date_names
 from grampus.ledger.datasets.partition_reads import PartitionRead, Reader, read_reader
 from grampus.ledger.date_states.due import Due, DueDates
 from grampus.ledger.runs.dataset_flow.drafts import is_unpublished
-from grampus.ledger.runs.dataset_flow.ordering import plan_ordering
 from grampus.ledger.runs.partition_rows import IN_VERSION, query_states
+from grampus.ledger.runs.queries.dataset_writers import find_writing_workflows
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.waiting_runs import find_waiting_readers
 from grampus.ledger.runs.queries.windows import newest_version
 
 #: How many waiting tasks of one run are looked at.
 _MAX_READERS = 20
-_MAY_WRITE = """
-SELECT name, version FROM workflow w JOIN workflow_version v USING (name, version)
-WHERE NOT w.deleted AND (instr(v.content, ?) OR instr(v.content, ?)) ORDER BY name
-"""
-_STARTS = b'"type":"workflow"'
 _SELECTORS = """
 SELECT selectors FROM task_selectors WHERE run = ? AND (idx = ? OR idx >= ? AND idx < ?)
 """
@@ -63,7 +58,7 @@ class DateSearch:
     def __init__(self, queries: RunQueries, now: int) -> None:
         self._queries, self._db = queries, queries.database
         self._due_of = cache(DueDates(queries, now).of_workflow)
-        self._writers_of = cache(self._read_writers)
+        self._writers_of = cache(partial(find_writing_workflows, queries))
         self._upstream_of = cache(self._read_upstream)
 
     def of_waiting(self, run: str, index: int) -> list[AwaitedDate]:
@@ -87,7 +82,7 @@ class DateSearch:
 
     def _of_read(self, read: PartitionRead, own: str, own_tick: int) -> Iterator[AwaitedDate]:
         name, wanted = read.key.name, _Wanted(read.selectors)
-        for workflow in self._writers_of(name):
+        for workflow in (each.name for each in self._writers_of(name)):
             for (schedule, tick), due in self._due_of(workflow).items():
                 comes_after = schedule == own or workflow_of(own) in self._upstream_of(workflow)
                 if due.kind == "excluded" or (comes_after and tick >= own_tick):
@@ -126,16 +121,6 @@ class DateSearch:
         if not graph or is_unpublished(self._db, run):
             return False
         return self._db.one(_HAS_ENDED_WELL, (run, graph.index.get(task))) is not None
-
-    def _read_writers(self, dataset: str) -> list[str]:
-        """Returns the workflows that write a dataset, also through their sub-workflows."""
-        found = []
-        for name, version in self._db.query(_MAY_WRITE, (f'"{dataset}'.encode(), _STARTS)):
-            graph = self._queries.graph(name, version)
-            ordering = graph and plan_ordering(self._db, self._queries.graph, graph)
-            if ordering and dataset in ordering.writes:
-                found.append(name)
-        return found
 
     def _read_upstream(self, workflow: str) -> list[str]:
         """Returns the workflows whose runs have to end before this one's run of the same tick."""
