@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator
 from functools import cache, partial
 from typing import NamedTuple
 
 import msgspec
 
 from grampus.domain.datasets.date_names import NamedUse, common_part
-from grampus.domain.datasets.partition_names import is_pattern, with_parents
+from grampus.domain.datasets.partition_names import is_pattern
 from grampus.domain.datasets.partition_states import ABSENT
+from grampus.domain.datasets.selector_index import SelectorIndex
 from grampus.domain.datasets.selectors import Selectors
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index
 from grampus.domain.schedules.schedule_names import schedules_of, workflow_of
@@ -19,6 +20,7 @@ from grampus.ledger.datasets.date_names import read_date_names
 from grampus.ledger.datasets.partition_reads import PartitionRead, Reader, read_reader
 from grampus.ledger.date_states.due import Due, DueDates
 from grampus.ledger.runs.dataset_flow.drafts import is_unpublished
+from grampus.ledger.runs.dataset_rows import VersionKey
 from grampus.ledger.runs.partition_rows import IN_VERSION, query_states
 from grampus.ledger.runs.queries.dataset_writers import find_writing_workflows
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -45,6 +47,20 @@ class AwaitedDate(NamedTuple):
     partition: str
 
 
+class _Write(NamedTuple):
+    """A name in the `writes` of a due date."""
+
+    schedule: str
+    tick: int
+    due: Due
+    use: NamedUse
+    selector: str
+
+
+#: The workflows and dates that have written some partitions as they are now.
+_Authors = set[tuple[str, int | None]]
+
+
 def read_awaited_dates(queries: RunQueries, run: str, now: int) -> list[AwaitedDate]:
     """Returns the dates for which the readers of a run, or of its sub-runs, are waiting."""
     search = DateSearch(queries, now)
@@ -57,8 +73,8 @@ class DateSearch:
 
     def __init__(self, queries: RunQueries, now: int) -> None:
         self._queries, self._db = queries, queries.database
-        self._due_of = cache(DueDates(queries, now).of_workflow)
-        self._writers_of = cache(partial(find_writing_workflows, queries))
+        self._due = DueDates(queries, now)
+        self._writes_of = cache(self._read_writes)
         self._upstream_of = cache(self._read_upstream)
 
     def of_waiting(self, run: str, index: int) -> list[AwaitedDate]:
@@ -81,38 +97,53 @@ class DateSearch:
         return [found[key] for key in sorted(found)]
 
     def _of_read(self, read: PartitionRead, own: str, own_tick: int) -> Iterator[AwaitedDate]:
-        name, wanted = read.key.name, _Wanted(read.selectors)
-        for workflow in (each.name for each in self._writers_of(name)):
-            for (schedule, tick), due in self._due_of(workflow).items():
-                comes_after = schedule == own or workflow_of(own) in self._upstream_of(workflow)
-                if due.kind == "excluded" or (comes_after and tick >= own_tick):
+        name, settled = read.key.name, set[tuple[str, int, str]]()
+        authors_of = cache(partial(self._read_authors, read.key))
+        # The newest day of a window is what a writer with a star most likely has to create.
+        for selector in reversed(read.selectors):
+            for write in self._writes_of(name).overlapping(selector):
+                schedule, tick, task = key = write.schedule, write.tick, write.use.task
+                upstream = self._upstream_of(workflow_of(schedule))
+                if tick >= own_tick and (schedule == own or workflow_of(own) in upstream):
+                    continue  # It comes after the reader.
+                if key in settled or (write.use.is_vague and tick > own_tick):
+                    continue
+                part = common_part(selector, write.selector) or selector
+                if self._is_to_come(write, part, authors_of):
+                    settled.add(key)
+                    if not self._has_written(write.due.run, task):
+                        yield AwaitedDate(schedule, tick, write.due, f"{name}/{part}")
+
+    def _is_to_come(self, write: _Write, part: str, authors_of: Callable[[str], _Authors]) -> bool:
+        """Returns True if a write would create `part` or add to it. One that only replaces it
+        outdates the reader later, like any correction."""
+        use, date = write.use, (write.schedule, write.tick)
+        if not use.replaces and not use.is_vague:
+            return True
+        if use.is_vague or not is_pattern(part):
+            return not authors_of(part)
+        # Neither another workflow's regions nor the first elements of a `map` complete a day.
+        ticks = {tick for name, tick in authors_of(part) if name == workflow_of(write.schedule)}
+        return not ticks or (ticks == {write.tick} and not self._db.one(_HAS_SUCCEEDED, date))
+
+    def _read_authors(self, key: VersionKey, selector: str) -> _Authors:
+        present = f"{IN_VERSION} AND p.content > {ABSENT}"
+        states = query_states(self._db, "p.workflow, p.date", present, key, [selector])
+        return {(workflow, date) for _, workflow, date in states}
+
+    def _read_writes(self, dataset: str) -> SelectorIndex[_Write]:
+        found = SelectorIndex[_Write]()
+        for workflow in find_writing_workflows(self._queries, dataset):
+            for (schedule, tick), due in self._due.of_workflow(workflow.name).items():
+                if due.kind == "excluded":  # Its schedule says to do without it.
                     continue
                 run = due.run if due.kind == "active" else ""
                 for use in read_date_names(self._queries, schedule, tick, run):
-                    if not use.is_write or use.dataset != name:
-                        continue
-                    if use.is_vague and tick > own_tick:
-                        continue
-                    for part in wanted.within(use.selectors):
-                        if self._is_to_come(read, part, use, schedule, tick):
-                            if not self._has_written(due.run, use.task):
-                                yield AwaitedDate(schedule, tick, due, f"{name}/{part}")
-                            break
-
-    def _is_to_come(
-        self, read: PartitionRead, part: str, use: NamedUse, schedule: str, tick: int
-    ) -> bool:
-        """Returns True if a write would create `part` or add to it. One that only replaces it
-        outdates the reader later, like any correction."""
-        if not use.replaces and not use.is_vague:
-            return True
-        present = f"{IN_VERSION} AND p.content > {ABSENT}"
-        states = query_states(self._db, "p.workflow, p.date", present, read.key, [part])
-        if use.is_vague or not is_pattern(part):
-            return not states
-        # Neither another workflow's regions nor the first elements of a `map` complete a day.
-        dates = {date for _, workflow, date in states if workflow == workflow_of(schedule)}
-        return not dates or (dates == {tick} and not self._db.one(_HAS_SUCCEEDED, (schedule, tick)))
+                    if use.is_write and use.dataset == dataset:
+                        use = use if use.selectors else use._replace(is_vague=True)
+                        for selector in use.selectors or ("*",):
+                            found.add(selector, _Write(schedule, tick, due, use, selector))
+        return found
 
     def _has_written(self, run: str, task: str) -> bool:
         """The rest of a date's run doesn't matter to the reader."""
@@ -134,25 +165,3 @@ class DateSearch:
                     names.add(wait.after)
             found += sorted(names.difference(found))
         return found[1:]
-
-
-class _Wanted:
-    """The selectors of a read. Both sides can have thousands, so names are looked up."""
-
-    def __init__(self, selectors: Sequence[str]) -> None:
-        self._all = selectors[::-1]  # The newest day of a window is what a star most likely lacks.
-        self._patterns = [each for each in selectors if is_pattern(each)]
-        self._names = set(selectors).difference(self._patterns)
-        self._below: dict[str, list[str]] = {}
-        for name in sorted(self._names):
-            for folder in with_parents(name):
-                self._below.setdefault(folder, []).append(name)
-
-    def within(self, written: Sequence[str]) -> Iterator[str]:
-        """Yields what both name."""
-        for name in written:
-            others = self._all
-            if not is_pattern(name):
-                above = self._names.intersection(with_parents(name)[:-1])
-                others = [*self._patterns, *self._below.get(name, ()), *above]
-            yield from filter(None, (common_part(name, other) for other in others))
