@@ -12,7 +12,7 @@ import os
 import subprocess
 import time
 from collections.abc import Callable, Mapping
-from contextlib import ExitStack, nullcontext
+from contextlib import ExitStack, nullcontext, suppress
 from contextvars import copy_context
 from dataclasses import dataclass, field
 from datetime import date
@@ -28,6 +28,7 @@ from grampus.domain.datasets.selectors import Selectors
 from grampus.domain.definition.polling import NOT_YET_EXIT, looking_limit, poll_interval
 from grampus.domain.definition.retry_rule import Failure, asked_delay, covers
 from grampus.domain.definition.until import until_time
+from grampus.domain.flow.conditions import Condition
 from grampus.domain.flow.elements import ITEM_INPUT, PARAM_INPUT
 from grampus.domain.flow.workflow_calls import warnings_for
 from grampus.domain.graph import read_by_tasks, references_of
@@ -66,6 +67,7 @@ from grampus.sdk.local_run.differences import Differences
 from grampus.sdk.local_run.flow import LocalFlow
 from grampus.sdk.local_run.host import CallerHost, for_caller, temporary_variables
 from grampus.sdk.local_run.installed import check_installed
+from grampus.sdk.local_run.no_data import allowing_missing, find_empty, why_skipped
 from grampus.sdk.local_run.project_reads import in_project
 from grampus.sdk.local_run.results import Inspection, passed_on
 from grampus.sdk.local_run.secrets import Connections, LocalSecrets, local_secrets
@@ -202,7 +204,7 @@ def run_local(
         tasks = LocalFlow(
             msgspec.structs.replace(workflow, tasks=scheduled),
             worker.run,
-            decisions.ask,
+            worker.ask,
             run.on_end,
         )
         try:
@@ -250,6 +252,17 @@ class _Worker:
     dated_top: Workflow | None = None
     #: By the name of a task or element.
     selectors: dict[str, Selectors] = field(default_factory=dict)
+
+    def ask(self, task: Task) -> Condition:
+        """Returns whether a task runs. It doesn't if its condition is false, or it has no data."""
+        found = Condition("go") if task.when is None else self.decisions.ask(task)
+        if found.outcome == "go" and (empty := find_empty(task, self.workflow, self.local.states)):
+            cwd = Path.cwd() if isinstance(task.action, Python) else self.folder / (task.cwd or "")
+            with suppress(TaskFailure):  # `run` reports it.
+                selectors = self.decisions.name_partitions(task)[task.name]
+                if reason := why_skipped(task, empty, selectors, cwd):
+                    return Condition("skip", reason)
+        return found
 
     def run(self, task: Task) -> None:
         """Runs a task, or all elements of one with `map`. Raises the exception of the last attempt
@@ -400,8 +413,9 @@ class _Worker:
             # The times of files come from a coarser clock than Python's.
             started_ns = os.stat(output).st_ctime_ns
             selectors = self.selectors.get(name) or self.selectors.get(task.name, {})
+            user = allowing_missing(task, find_empty(task, self.workflow, self.local.states))
             with (
-                own_folders(task, selectors, cwd, partial(self.differences.warn, task)),
+                own_folders(user, selectors, cwd, partial(self.differences.warn, task)),
                 self.differences.watching(task, host),
                 DEFAULT_LOGGING if is_function else nullcontext(),
             ):

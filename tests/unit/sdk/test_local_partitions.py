@@ -61,6 +61,22 @@ def table(tmp_path, monkeypatch):
     assert set(MINE.values()) <= {*read().values(), *kept()}
 
 
+def test_the_reader_of_a_skipped_writer_is_skipped_unless_it_has_other_data():
+    def reader(name, *partitions):
+        reads = {"sales": {"folder": "data", "partitions": list(partitions)}}
+        return step.options(name=name, reads=reads)([])
+
+    @workflow
+    def flow():
+        step.options(writes={"sales/y=1/d=3": REPLACE}, when="{{ 1 > 2 }}")(["y=1/d=3/a"])
+        reader("day", "y=1/d=3")
+        reader("window", "y=1/d=2", "y=1/d=3")
+
+    done = flow.local()
+    assert done.reasons["day"] == "there is no data in sales/y=1/d=3, whose writer was skipped"
+    assert done.outputs == {"window": ["y=1/d=2/a"]}
+
+
 @pytest.mark.parametrize(
     ("partitions", "seen"),
     [

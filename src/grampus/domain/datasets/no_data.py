@@ -5,8 +5,15 @@ A partition is *empty* if it doesn't exist because its writer was skipped.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 #: How the reason of a task begins that is skipped because it only reads empty partitions.
 NO_DATA = "there is no data in "
+
+
+def describe_no_data(partitions: Sequence[str]) -> str:
+    others = f" and {len(partitions) - 1:,} more" if partitions[1:] else ""
+    return f"{NO_DATA}{partitions[0]}{others}, whose writer was skipped"
 
 
 def empty_key(key: str) -> str:

@@ -11,7 +11,7 @@ from typing import Literal, NamedTuple
 
 from grampus.domain.datasets.date_names import common_part
 from grampus.domain.datasets.latest import LATEST
-from grampus.domain.datasets.no_data import NO_DATA, empty_key
+from grampus.domain.datasets.no_data import describe_no_data, empty_key
 from grampus.domain.datasets.partition_names import position_of, select
 from grampus.domain.datasets.selectors import MAX_SELECTORS, Selectors
 from grampus.domain.flow.elements import FIRST_ELEMENT
@@ -57,7 +57,7 @@ def judge_lack(queries: RunQueries, reader: Reader) -> Lack:
             needed += (f"{read.key.name}/{each}" for each in found)
         may_skip = may_skip and len(found) == len(absent)
     if may_skip and needed:
-        return Lack("skip", f"{NO_DATA}{listed(needed)}, whose writer was skipped", empty)
+        return Lack("skip", describe_no_data(needed), empty)
     return Lack("go", empty=empty)
 
 

@@ -28,7 +28,7 @@ class LocalFlow:
         ask: Callable[[Task], Condition],
         on_end: OnEnd,
     ) -> None:
-        """`execute` runs a task, or raises its exception. `ask` evaluates its condition."""
+        """`execute` runs a task, or raises its exception. `ask` says whether it runs."""
         self._tasks = workflow.tasks
         self._stops = workflow.on_failure == "stop"
         self._execute = execute
@@ -83,7 +83,7 @@ class LocalFlow:
     def _try(self, index: int) -> Exception | None:
         """Runs a task, unless its condition is false. Returns its exception, if it fails."""
         task = self._tasks[index]
-        if task.when is not None:
+        if task.when is not None or task.reads:
             condition = self._ask(task)
             if condition.outcome == "skip":
                 self._end(index, TaskState.SKIPPED, condition.reason)
