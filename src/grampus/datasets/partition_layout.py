@@ -18,8 +18,10 @@ from grampus.domain.datasets.partition_names import (
     depth_of,
     is_hidden,
     name_of,
+    select,
     takes_all,
     why_invalid,
+    with_parents,
 )
 from grampus.errors import TooLarge, UsageError
 
@@ -44,6 +46,8 @@ class Writer(NamedTuple):
     replaces: bool = False
     #: The dataset's, or 0 if that isn't known yet.
     depth: int = 0
+    #: True if its names may be folders above partitions, even in a new dataset.
+    names_folders: bool = False
 
     @property
     def adds_only(self) -> bool:
@@ -125,7 +129,7 @@ def plan_layout(tree: Tree, writer: Writer, existing: Collection[str]) -> Layout
     # An empty folder gives way to another spelling of its name.
     for path in sorted(leaves, key=lambda path: (not inside[path], path)):
         name, files = name_of(path), inside[path]
-        is_foreign = named is not None and name not in named
+        is_foreign = named is not None and named.isdisjoint(with_parents(name))
         if not files and (is_foreign or writer.adds_only or name in layout.paths):
             continue
         if is_foreign:
@@ -143,6 +147,8 @@ def plan_layout(tree: Tree, writer: Writer, existing: Collection[str]) -> Layout
         )
     _place_loose_files(layout, inside[LOOSE], tree, writer)
     for name in sorted(named or ()) if writer.replaces else ():
+        if depth_of(name) < layout.depth:
+            continue
         files = inside[layout.paths.setdefault(name, name)]
         if all(_is_marker(file) for file in files):
             layout.emptied.append(name)
@@ -152,16 +158,18 @@ def plan_layout(tree: Tree, writer: Writer, existing: Collection[str]) -> Layout
 
 
 def _find_depth(tree: Tree, writer: Writer) -> int:
-    """For `*` and the bare name, it is the number of `key=value` levels that all data has."""
-    if writer.selectors and writer.selectors[0] != "*":
-        return depth_of(writer.selectors[0])
+    """It is the number of `key=value` levels that all data has, or that the writer names."""
+    named = depth_of(writer.selectors[0]) if writer.selectors else 1
+    if writer.selectors and writer.selectors[0] != "*" and not writer.names_folders:
+        return named
     folders = {file.rpartition("/")[0] for file in tree.files if not _is_in_hidden(file)}
+    above = named if writer.names_folders else 0
     depths = [
-        len(list(takewhile(lambda level: "=" in level, folder.split("/"))))
+        above + len(list(takewhile(lambda level: "=" in level, folder.split("/")[above:])))
         for folder in folders
         if folder
     ]
-    return min(max(min(depths), 1), MAX_DEPTH) if depths else 0
+    return min(max(min(depths), 1), MAX_DEPTH) if depths else above
 
 
 def _partition_of(file: str, depth: int) -> str:
@@ -214,7 +222,7 @@ def _place_loose_files(layout: Layout, files: list[str], tree: Tree, writer: Wri
         elif _is_marker(file) and not _is_in_hidden(file.rpartition("/")[0]):
             if _has_content(file, tree):
                 layout.dropped.append(file)
-        elif takes_all(writer.selectors):
+        elif takes_all(writer.selectors) or select(writer.selectors, [name_of(file)])[0]:
             place = "key=value/" * max(layout.depth, 1)
             raise UsageError(f"{file} is in no partition. Put it into a folder such as {place}")
         else:

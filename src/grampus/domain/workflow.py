@@ -464,6 +464,8 @@ class DatasetWrite(Struct, frozen=True, forbid_unknown_fields=True, omit_default
     partitions: tuple[str, ...] = ()
     #: It starts from an empty folder.
     replace: bool = False
+    #: It may leave no data where there was some.
+    allow_empty: bool = False
 
 
 class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

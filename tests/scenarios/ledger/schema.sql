@@ -389,6 +389,8 @@ CREATE TABLE done_tick (
     PRIMARY KEY (workflow, tick)
 ) WITHOUT ROWID;
 
+CREATE TABLE earlier_writer (name TEXT PRIMARY KEY, version INTEGER NOT NULL) STRICT, WITHOUT ROWID;
+
 CREATE TABLE element (
     run TEXT NOT NULL, idx INTEGER NOT NULL, state TEXT NOT NULL, reason TEXT NOT NULL,
     attempt INTEGER NOT NULL, failures INTEGER NOT NULL, lost INTEGER NOT NULL, due INTEGER,
@@ -801,6 +803,18 @@ CREATE TABLE partition_view (
     PRIMARY KEY (run, idx, name)
 ) STRICT, WITHOUT ROWID;
 
+CREATE TABLE partition_write (
+    name TEXT NOT NULL, line TEXT NOT NULL, part TEXT NOT NULL, position INTEGER NOT NULL,
+    date INTEGER NOT NULL, workflow TEXT NOT NULL, schedule TEXT NOT NULL, via TEXT NOT NULL,
+    replaces INTEGER NOT NULL, params TEXT NOT NULL, top TEXT NOT NULL, content INTEGER NOT NULL,
+    since INTEGER NOT NULL, version INTEGER NOT NULL, lag INTEGER NOT NULL,
+    PRIMARY KEY (name, line, part, position)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX partition_write_by_content ON partition_write (content) WHERE content > 0;
+CREATE INDEX partition_write_by_date ON partition_write (workflow, date, name, via);
+CREATE INDEX partition_write_on_another ON partition_write (line)
+    WHERE position > 0 AND NOT replaces;
+
 CREATE TABLE partitioned_version (
     name TEXT NOT NULL, line TEXT NOT NULL, version INTEGER NOT NULL, depth INTEGER NOT NULL,
     count INTEGER NOT NULL, since INTEGER NOT NULL,
@@ -855,6 +869,12 @@ CREATE TABLE pruned_workflow (
 CREATE TABLE quota (
     pattern TEXT PRIMARY KEY, slots INTEGER, gpus INTEGER, priority INTEGER
 ) WITHOUT ROWID;
+
+CREATE TABLE replaced_version (
+    name TEXT NOT NULL, line TEXT NOT NULL, version INTEGER NOT NULL, schedule TEXT NOT NULL,
+    via TEXT NOT NULL,
+    PRIMARY KEY (name, line, version)
+) STRICT, WITHOUT ROWID;
 
 CREATE TABLE replica (
     service TEXT NOT NULL, run TEXT NOT NULL, version INTEGER NOT NULL, outdated INTEGER NOT NULL,

@@ -97,7 +97,10 @@ def test_a_reader_of_an_unpartitioned_dataset_gets_the_version_of_its_date():
 CHANGES = {
     "a later date": (lambda site: site.play("load", 5, {"day=1": "late"}), True),
     "a put": (lambda site: site.put_some({"day=1": "fixed"}), True),
-    "a run empties it": (lambda site: site.play("load", 5, {"day=1": None, "day=5": "x"}), True),
+    "a run empties it": (
+        lambda site: (site.put_some({"day=7": "x"}), site.play("load", 5, {"day=1": None})),
+        True,
+    ),
     "a day that it lacked": (lambda site: site.play("load", 5, {"day=0": "zero"}), True),
     "going back": (lambda site: site.take_back(1, "day=1"), True),
     "the same bytes": (lambda site: site.play("load", 5, {"day=1": "second~later"}), False),
@@ -324,10 +327,10 @@ def test_a_run_by_hand_is_no_reload_and_readers_warn(rules):
 
 @pytest.mark.parametrize(
     ("rules", "date", "text", "warns"),
-    [(3, 1, "old", True), (3, 1, "late~1", False), (3, 2, "new", False), (0, 1, "old", True)],
+    [(3, 1, "old", True), (3, 1, "late~1", False), (3, 2, "new", False)],
 )
-def test_overwriting_what_a_later_date_wrote_warns(rules, date, text, warns):
-    site = TableSite()
+def test_before_the_raise_overwriting_what_a_later_date_wrote_warns(rules, date, text, warns):
+    site = TableSite(version=14)
     site.publish("load", writes("*"), data_rules=rules)
     site.play("load", 2_000, {"day=1": "late", "day=2": "two"})
     run = site.play("load", date * 1_000 + 1, {"day=1": text})
@@ -342,7 +345,7 @@ def test_overwriting_what_a_later_date_wrote_warns(rules, date, text, warns):
 
 
 def test_that_warning_names_the_latest_date_that_has_written_there():
-    site = TableSite()
+    site = TableSite(version=14)
     site.publish("load", writes("*"), **NEW)
     *_, run = (site.play("load", date, {"month=1": str(date)}) for date in (9_000, 8_000, 7_000))
     assert site.warnings(run)[0].endswith("--tick 1970-01-01T00:00:09Z")

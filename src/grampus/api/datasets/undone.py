@@ -16,14 +16,19 @@ _MAX_DATES = 1_000
 
 
 async def describe_undone(
-    backend: Backend, reversals: Sequence[Reversal], visible: Visible, *, is_done: bool = True
+    backend: Backend,
+    reversals: Sequence[Reversal],
+    visible: Visible,
+    *,
+    is_done: bool = True,
+    run: str = "",
 ) -> UndoneWork:
     """The dates are only known once the datasets have gone back."""
     dates = set[UndoneDate]()
     for reversal in reversals if is_done else ():
         dates.update(await backend.reads.query(read_undone_dates, reversal.name, visible))
     oldest = sorted(dates, key=lambda each: (each.tick, each.schedule))[:_MAX_DATES]
-    runs = await backend.reads.query(read_undone_runs, reversals, visible)
+    runs = await backend.reads.query(read_undone_runs, reversals, visible, run)
     return UndoneWork(
         undone=[
             UndoneDateAnswer(schedule=each.schedule, tick=local_text(each.tick, each.tz))
@@ -31,5 +36,5 @@ async def describe_undone(
         ],
         undone_count=len(dates),
         undone_runs=[UndoneRunAnswer.of(each) for each in runs],
-        undone_uploads=await backend.reads.query(read_undone_uploads, reversals),
+        undone_uploads=await backend.reads.query(read_undone_uploads, reversals, run),
     )

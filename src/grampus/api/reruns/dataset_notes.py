@@ -93,7 +93,7 @@ class VersionNotes:
                 latest = latest_key(db, name, line)
                 if read_depth(db, latest) is not None:
                     continue  # No single version describes what it gets.
-                key, warning = choose(db, inputs, latest, writes=name in writes)
+                key, warning, _ = choose(db, inputs, latest, writes=name in writes)
                 if warning:
                     self.notes.append(f"{path}{step.name}: {warning}.")
                 elif key != latest and not is_draft(latest.trial):

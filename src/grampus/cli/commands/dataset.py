@@ -305,12 +305,14 @@ def undo(
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="Show what this would undo, and change nothing.")
     ] = False,
+    yes: Yes = False,
     output: Output = Format.text,
 ) -> None:
     """Undo what a run has written, in all of its datasets.
 
-    They go back together, so a cursor still matches its rows. This also undoes later writes to
-    them. Each gets a new version, so you can return with `dataset put`.
+    They go back together, so a cursor still matches its rows. Of a partitioned dataset, only the
+    run's partitions go back. It asks first if that would undo later writes too. Each dataset gets a
+    new version, so you can return with `dataset put`.
 
     \b
     Examples:
@@ -318,7 +320,12 @@ def undo(
       grampus dataset undo jw2npnt26xjg
     """
     with connect() as client:
-        undone = client.datasets.undo(find_own_run(client, run).id, dry_run=dry_run)
+        undone = client.datasets.undo(find_own_run(client, run).id, dry_run=True)
+        if not dry_run:
+            if not yes and (undone.undone_uploads or len(undone.undone_runs) > 1):
+                note_undone(undone, "would undo")
+                confirm("Undo the later writes too?", yes)
+            undone = client.datasets.undo(undone.run)
     if output is Format.json:
         print_json(undone)
         return
@@ -326,7 +333,8 @@ def undo(
         note(f"nothing to undo: no dataset has writes of run {undone.run}")
     for each in undone.datasets:
         target = f"{each.name}@{each.to}" if each.to else "an empty folder"
-        note(f"{'would go' if dry_run else 'went'} back from {each.name}@{each.latest} to {target}")
+        went = "would go" if dry_run else "went"
+        note(f"what it wrote to {each.name} {went} back to {target}")
     note_undone(undone, "would undo" if dry_run else "undoes")
 
 

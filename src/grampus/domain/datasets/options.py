@@ -30,6 +30,7 @@ class DatasetUse(NamedTuple):
     replaces: bool = False
     #: True for a read of a dataset that the task also writes.
     is_also_written: bool = False
+    allows_empty: bool = False
 
     @property
     def key(self) -> str:
@@ -58,8 +59,9 @@ def uses_of(task: Task) -> Iterator[DatasetUse]:
     for dataset, write_entry in task.writes.items():
         name, write = dataset.removesuffix(LATEST), write_in_full(write_entry)
         yield DatasetUse(
-            "writes", name, write.folder, partitions=write.partitions, replaces=write.replace
-        )
+            "writes", name, write.folder, partitions=write.partitions, replaces=write.replace,
+            allows_empty=write.allow_empty,
+        )  # fmt: skip
 
 
 def read_key(task: Task, dataset: str) -> str:
@@ -92,6 +94,18 @@ def has_read_options(task: Task) -> bool:
 
 def has_write_options(task: Task) -> bool:
     return any(isinstance(entry, DatasetWrite) for entry in task.writes.values())
+
+
+def has_allow_empty(task: Task) -> bool:
+    return any(write_in_full(entry).allow_empty for entry in task.writes.values())
+
+
+def without_allow_empty(task: Task) -> Task:
+    """Only the ledger checks that option, so workers needn't know it."""
+    if not has_allow_empty(task):
+        return task
+    writes = {key: replace(write_in_full(x), allow_empty=False) for key, x in task.writes.items()}
+    return replace(task, writes=_normal_entries(writes))
 
 
 def partition_templates(task: Task) -> list[str]:

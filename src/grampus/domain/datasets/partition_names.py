@@ -15,6 +15,7 @@ MAX_PARTITIONS, MAX_DEPTH, MAX_NAME_BYTES = 10_000, 8, 500
 #: The name and path of the files that lie outside all partitions, such as `_SUCCESS`.
 LOOSE = ""
 _NEEDS_ESCAPE = re.compile("[%/*\\\\\x00-\x1f\x7f\udc80-\udcff]")
+_LAST_CHARACTER = "\U0010ffff"
 _NUMBER = re.compile("[0-9]+")
 #: In a position, this stands between a level's text and its numbers. Names have it escaped.
 NUMBERS_MARK = "\x01"
@@ -124,6 +125,24 @@ def with_parents(path: str) -> list[str]:
     """Returns `a` and `a/b` for `a/b`."""
     levels = path.split("/")
     return ["/".join(levels[: count + 1]) for count in range(len(levels))]
+
+
+def name_ranges(selectors: Sequence[str]) -> list[tuple[str, str]]:
+    """Returns ranges that don't overlap, and contain all names that the selectors can match."""
+    ranges = []
+    for selector in ("*",) if takes_all(selectors) else selectors:
+        prefix = selector.partition("*")[0]
+        if not is_pattern(selector):
+            ranges.append((selector, selector))
+            prefix += "/"
+        ranges.append((prefix, prefix + _LAST_CHARACTER))
+    merged: list[tuple[str, str]] = []
+    for first, last in sorted(ranges):
+        if merged and first <= merged[-1][1]:
+            merged[-1] = merged[-1][0], max(last, merged[-1][1])
+        else:
+            merged.append((first, last))
+    return merged
 
 
 def describe_no_match(dataset: str, selector: str) -> str:

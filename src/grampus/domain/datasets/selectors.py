@@ -6,6 +6,7 @@ name for each of its elements.
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
@@ -30,6 +31,8 @@ from grampus.domain.workflow import Task
 MAX_SELECTORS, MAX_SELECTOR_BYTES = 2_000, 48 * 1024
 #: Stands for an empty list, because no selectors would mean the whole dataset.
 NO_PARTITION = escape("\0")
+
+_OPEN_LEVELS = re.compile(r"(/([^/=*]+=)?\*)+$")
 
 #: The normal selectors of each use that has any, by its `key`.
 Selectors = dict[str, tuple[str, ...]]
@@ -165,6 +168,8 @@ def check_selectors(use: DatasetUse, paths: Sequence[str]) -> tuple[str, ...]:
     """Returns rendered selectors in their normal form. Raises SelectorError."""
     _check_count(len(paths))
     names = [normal_selector(path.removesuffix("/") or path) for path in paths]
+    if use.is_write:
+        names = [_without_open_levels(name) for name in names]
     for name in names:
         if why := why_invalid(name) or _why_unfit(use, name):
             raise SelectorError(f"{name[:100]!r} {why}")
@@ -175,6 +180,12 @@ def check_selectors(use: DatasetUse, paths: Sequence[str]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(names))
 
 
+def _without_open_levels(name: str) -> str:
+    """For a writer, `day=5/region=*` means the same as `day=5`."""
+    folder = _OPEN_LEVELS.sub("", name)
+    return name if is_pattern(folder) else folder
+
+
 def _why_unfit(use: DatasetUse, name: str) -> str:
     levels = name.split("/")
     if any(level.partition("=")[1:] == ("=", "") for level in levels):
@@ -182,7 +193,10 @@ def _why_unfit(use: DatasetUse, name: str) -> str:
     if not use.is_write:
         return ""
     if is_pattern(name) and not (takes_all(use.partitions) and len(use.partitions) == 1):
-        return f"is a pattern. A writer names its partitions, or takes all with {use.dataset}/*"
+        return (
+            "is a pattern. A writer names its partitions or a folder above them, or takes all with"
+            f" {use.dataset}/*"
+        )
     if any(map(is_hidden, levels)):
         return "would be hidden from readers: don't begin a folder's name with . or _"
     return ""
@@ -192,4 +206,4 @@ def _check_depths(names: Sequence[str]) -> None:
     for name in names:
         if depth_of(name) != depth_of(names[0]):
             text = f"{names[0]} and {name} differ in depth"
-            raise SelectorError(f"{text}, but all partitions of a dataset have the same")
+            raise SelectorError(f"{text}, but all that a task writes must have the same")

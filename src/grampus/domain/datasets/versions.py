@@ -94,6 +94,8 @@ class GivenDataset(Struct, frozen=True, array_like=True):
     depth: int = 0
     #: True if this is for the `reads` of a task that gets the dataset for its `writes` too.
     is_also_written: bool = False
+    #: True if a writer's selectors may be folders above partitions.
+    names_folders: bool = False
 
     @property
     def key(self) -> str:

@@ -20,7 +20,10 @@ T = TypeVar("T")
 UNDONE = "@"
 #: Likewise before a dataset's name and a selector: the task `via` has read those partitions.
 PARTITIONS = "#"
-#: In `Link.first` and `Link.last` of such a link: a change by any date makes it stale.
+#: Likewise before a dataset or a partition: the date `first` has changed what the task `via` has
+#: built on there, or has written something that this task's version hides.
+OVERRULED = "^"
+#: In `Link.first` and `Link.last` of a link to partitions: a change by any date makes it stale.
 ANY_DATE = -(2**62)
 
 

@@ -6,7 +6,7 @@ import datetime
 import zoneinfo
 from collections.abc import Sequence
 
-from grampus.domain.schedules.outdated import PARTITIONS, UNDONE
+from grampus.domain.schedules.outdated import OVERRULED, PARTITIONS, UNDONE
 from grampus.domain.schedules.planned_ticks import previous_tick
 from grampus.domain.schedules.schedule import is_time_zone, next_tick
 from grampus.domain.workflow import Schedule
@@ -33,6 +33,9 @@ def describe_cause(used: str, tick: int, tz: str, *, ran_again: bool) -> str:
         return f"what it wrote to dataset {used.removeprefix(UNDONE)} was undone"
     if used.startswith(PARTITIONS):
         return f"read {used.removeprefix(PARTITIONS).removesuffix('/*')}, which has changed"
+    if used.startswith(OVERRULED):
+        other = describe_tick("the run", tick, tz)
+        return f"wrote {used.removeprefix(OVERRULED)}, and {other} has changed what came before"
     what = describe_tick(used, tick, tz) if used else "another workflow"
     return f"used {what}, which {'ran again' if ran_again else 'is outdated'}"
 

@@ -9,6 +9,7 @@ from grampus.domain.run import RunState
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import line_of
+from grampus.ledger.runs.dataset_flow.rivals import OVERLAPPING
 from grampus.ledger.runs.dataset_rows import read_selectors, trial_of
 from grampus.ledger.runs.events import (
     AttemptFinished,
@@ -24,15 +25,12 @@ from grampus.ledger.runs.graph import Graph
 TaskKey = tuple[str, int]
 
 _OWN = "run = ? AND idx = ?"
-_SHARING = """
-FROM partition_claim own
-CROSS JOIN partition_claim other INDEXED BY partition_claim_by_part USING (name, trial, part)
-WHERE own.run = ?1 AND own.idx = ?2 AND (other.run, other.idx) != (?1, ?2)
-"""
+_SHARING = f"{OVERLAPPING} WHERE (other.run, other.idx) != (?1, ?2)"
 #: The calls of one task go in order, so only the first of them matters.
 _NEXT_IN_LINE = f"""
-SELECT other.run, min(other.idx) {_SHARING} AND other.state != 'held' GROUP BY name, part,
-other.run, iif(other.idx < {FIRST_ELEMENT}, -other.idx, other.idx / {FIRST_ELEMENT})
+SELECT other.run, min(other.idx) {_SHARING} AND other.state != 'held' 
+GROUP BY other.name, other.part, other.run,
+ iif(other.idx < {FIRST_ELEMENT}, -other.idx, other.idx / {FIRST_ELEMENT})
 """
 _KEEPERS = f"SELECT DISTINCT other.run, other.idx {_SHARING} AND other.state = 'kept'"
 #: The task's datasets of which nobody in its line holds a partition.

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from msgspec.structs import replace
+
 from grampus.domain.datasets.latest import written_by
 from grampus.domain.flow.own_partitions import daily, find_dates
 from grampus.domain.health.condition import Condition
@@ -12,6 +14,7 @@ from grampus.domain.validation.dated_reads import check_reads, datasets_to_check
 from grampus.domain.validation.earlier_definitions import find_new_waits, implied_dates
 from grampus.domain.workflow import Workflow
 from grampus.ledger.runs.dataset_flow.earlier_rules import knows_earlier_rules
+from grampus.ledger.runs.dataset_flow.earlier_writers import find_built_on, is_earlier_writer
 from grampus.ledger.runs.dataset_rows import latest_key
 from grampus.ledger.runs.graph_cache import read_definition
 from grampus.ledger.runs.partition_rows import as_json
@@ -31,7 +34,8 @@ SELECT w.name FROM workflow w CROSS JOIN workflow_version v USING (name, version
 WHERE NOT w.deleted AND (?1 IS NULL OR w.name IN (SELECT value FROM json_each(?1)))
 AND (instr(v.content, CAST('"reads":' AS BLOB))
     OR instr(v.content, CAST('"writes":' AS BLOB)) OR instr(v.content, CAST(?2 AS BLOB)))
-AND CAST(v.content AS TEXT) ->> 'data_rules' IS NULL ORDER BY w.name
+AND (CAST(v.content AS TEXT) ->> 'data_rules' IS NULL
+    OR w.version <= (SELECT version FROM earlier_writer WHERE name = w.name)) ORDER BY w.name
 """
 
 
@@ -50,7 +54,29 @@ def list_earlier_users(queries: RunQueries, among: list[str] | None = None) -> l
 
 
 def judge_earlier(queries: RunQueries, name: str) -> Condition | None:
-    """Returns a condition if the workflow is from the earlier rules, and the five affect it."""
+    """Returns a condition if the workflow is from the earlier rules, and today's affect it."""
+    first, second = _judge_rules(queries, name), _judge_writers(queries, name)
+    if first is None or second is None:
+        return first or second
+    return replace(first, cause=f"{first.cause}. Also, {second.cause}")
+
+
+def _judge_writers(queries: RunQueries, name: str) -> Condition | None:
+    db = queries.database
+    version = db.value("SELECT version FROM workflow WHERE name = ? AND NOT deleted", (name,))
+    graph = version and is_earlier_writer(db, name, version) and queries.graph(name, version)
+    if not graph or not any(task.writes for task in graph.tasks):
+        return None
+    options = "`allow_empty`, so they may leave no data"
+    remedy = "publish it again. If a task may empty what it writes, add `allow_empty: true` first"
+    if built_on := find_built_on(db, graph.workflow):
+        options += f", and {built_on[0]}@latest, so a date that runs again adds its rows again"
+        remedy += f". If it has to build on the newest state, write {built_on[0]}@latest"
+    cause = f"{name} was published before the upgrade, and its writers have {options}"
+    return Condition("earlier_data_rules", name, cause, remedy, "warning")
+
+
+def _judge_rules(queries: RunQueries, name: str) -> Condition | None:
     if (workflow := read_earlier(queries, [name]).get(name)) is None:
         return None
     db = queries.database

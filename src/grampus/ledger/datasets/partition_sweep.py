@@ -5,9 +5,9 @@ from __future__ import annotations
 from grampus.domain.datasets.partition_states import ABSENT, EXPIRED
 from grampus.ledger.datasets.commands import SweepPartitions
 from grampus.ledger.runs.apply.datasets.earlier_outdating import remember_missed
+from grampus.ledger.runs.apply.datasets.stack_rows import release_unused
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import VersionKey
-from grampus.ledger.runs.partition_rows import as_json
 from grampus.storage.sqlite import Database
 
 #: How long staged changes wait for their next piece or their commit, in ms.
@@ -31,10 +31,6 @@ _BETWEEN_KEPT = """
 SELECT part, first, content FROM dataset_partition INDEXED BY dataset_partition_by_last
 WHERE name = ?1 AND line = ?2 AND last >= ?3 AND last < ?5 AND first > ?4 AND content >= 0
 ORDER BY last, part, first LIMIT ?6
-"""
-_IF_UNUSED = """
-INSERT OR IGNORE INTO partition_unused SELECT j.value FROM json_each(?) j WHERE j.value > 0
-AND NOT EXISTS (SELECT 1 FROM dataset_partition WHERE content = j.value AND content > 0)
 """
 _OF_PARTITION = "WHERE name = ? AND line = ? AND part = ?"
 #: The version, date and run of a state that has outdated its readers.
@@ -69,7 +65,7 @@ def _clear_stages(db: Database, at: int) -> bool:
     )
     sql = "DELETE FROM partition_staged WHERE stage = ? AND part = ?"
     db.executemany(sql, [(stage, part) for stage, part, _ in rows])
-    db.execute(_IF_UNUSED, (as_json([content for _, _, content in rows]),))
+    release_unused(db, [content for _, _, content in rows])
     db.execute(
         "DELETE FROM partition_stage WHERE key IS NULL"
         " AND NOT EXISTS (SELECT 1 FROM partition_staged WHERE stage = id)"
@@ -90,7 +86,7 @@ def _expire_states(db: Database, deleted: VersionKey, limit: int) -> int:
             forgotten.setdefault(write, []).append(part)
     for (version, date, run), parts in forgotten.items():
         remember_missed(db, deleted._replace(version=version), parts, date, run)
-    db.execute(_IF_UNUSED, (as_json([content for _, _, content in rows]),))
+    release_unused(db, [content for _, _, content in rows])
     return len(rows)
 
 

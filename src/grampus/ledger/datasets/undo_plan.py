@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -11,9 +11,9 @@ from grampus.domain.access.visible import Visible
 from grampus.domain.datasets.versions import version_name
 from grampus.errors import Refused
 from grampus.ledger.datasets.commands import Reversal
+from grampus.ledger.datasets.undone_partitions import OWN_VERSIONS, find_own_partitions
 from grampus.ledger.runs.dataset_flow.inputs import END, read_levels
 from grampus.ledger.runs.dataset_rows import (
-    PUT_THROUGH_API,
     VersionKey,
     has_version,
     latest_key,
@@ -22,19 +22,8 @@ from grampus.ledger.runs.dataset_rows import (
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
-#: The version before a run's first write that still counts, for each dataset. That includes its
-#: tasks' puts. If it reuses a writer of another run, all of that run's writes go back with it.
-_BEFORE_RUN = f"""
-WITH RECURSIVE tops (id) AS (
-    SELECT ?1 UNION SELECT top FROM tops CROSS JOIN dataset_left ON run = id
-), family (id) AS (
-    SELECT id FROM tops UNION SELECT run FROM family CROSS JOIN origin ON owner = id AND owner != ''
-), own (name, version) AS (
-    SELECT w.name, w.version FROM dataset d
-    CROSS JOIN dataset_write w INDEXED BY dataset_write_by_top
-    ON w.name = d.name AND w.top IN tops WHERE d.trial = ''
-    UNION SELECT name, wrote FROM dataset_use WHERE run IN family AND idx = {PUT_THROUGH_API}
-)
+#: The version before a run's first write that still counts, for each dataset.
+_BEFORE_RUN = f"""{OWN_VERSIONS}
 SELECT name, w.parent, min(version) FROM own CROSS JOIN dataset_write w USING (name, version)
 WHERE NOT w.is_undone GROUP BY name ORDER BY name
 """
@@ -105,17 +94,16 @@ def find_obstacle(queries: RunQueries, reversals: Iterable[Reversal]) -> str:
 
 
 def read_undone_runs(
-    queries: RunQueries, reversals: Iterable[Reversal], visible: Visible
+    queries: RunQueries, reversals: Sequence[Reversal], visible: Visible, of_run: str = ""
 ) -> list[UndoneRun]:
     """Returns the runs that lose writes, in each dataset's order. The result is the same just
-    before and after the datasets go back."""
+    before and after the datasets go back. `of_run` is the run that is undone, if any."""
     db = queries.database
     workflows, lost = dict[str, str](), set[tuple[str, int]]()
-    for each in reversals:
-        for version, write in _read_lost(db, each).items():
-            lost.add((each.name, version))
-            if write.run:
-                workflows[write.run] = write.workflow
+    for name, version, write in _read_lost(db, reversals, of_run):
+        lost.add((name, version))
+        if write.run:
+            workflows[write.run] = write.workflow
     shown = {run: UndoneRun(run, name, []) for run, name in workflows.items() if visible.has(name)}
     for run, name, first in db.query(_STILL_WRITTEN, (msgspec.json.encode([*shown]).decode(),)):
         if (name, first) not in lost and visible.has(name):
@@ -123,20 +111,27 @@ def read_undone_runs(
     return [shown.get(run, UndoneRun("", "", [])) for run in workflows]
 
 
-def read_undone_uploads(queries: RunQueries, reversals: Iterable[Reversal]) -> list[str]:
+def read_undone_uploads(
+    queries: RunQueries, reversals: Sequence[Reversal], of_run: str = ""
+) -> list[str]:
     """Returns the undone versions that no run has written, except those that only went back."""
     return [
-        version_name(each.name, version)
-        for each in reversals
-        for version, write in _read_lost(queries.database, each).items()
+        version_name(name, version)
+        for name, version, write in _read_lost(queries.database, reversals, of_run)
         if not write.run and write.parent == version - 1
     ]
 
 
-def _read_lost(db: Database, reversal: Reversal) -> dict[int, _Write]:
-    writes = {version: _Write(*rest) for version, *rest in db.query(_WRITES, (reversal.name,))}
-    lost = _ancestry(writes, reversal.latest) - _ancestry(writes, reversal.to)
-    return {version: writes[version] for version in sorted(lost)}
+def _read_lost(
+    db: Database, reversals: Sequence[Reversal], run: str
+) -> Iterator[tuple[str, int, _Write]]:
+    partial = find_own_partitions(db, run, reversals)
+    for each in reversals:
+        writes = {version: _Write(*rest) for version, *rest in db.query(_WRITES, (each.name,))}
+        lost = _ancestry(writes, each.latest) - _ancestry(writes, each.to)
+        if each.name in partial:
+            lost.intersection_update(partial[each.name].versions)
+        yield from ((each.name, version, writes[version]) for version in sorted(lost))
 
 
 def _ancestry(writes: dict[int, _Write], version: int) -> set[int]:

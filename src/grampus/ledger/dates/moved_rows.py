@@ -18,7 +18,11 @@ _COLUMNS = (
     ("period_run", "name"), ("accepted_time", "workflow"),
     ("newest_date", "workflow"), ("failing", "workflow"), ("last_success", "workflow"),
 )  # fmt: skip
-_DATES_COLUMNS = (("open_date", "schedule"), ("no_data", "schedule"))
+_DATES_COLUMNS = (
+    ("open_date", "schedule"), ("no_data", "schedule"),
+    ("partition_write", "workflow"), ("partition_write", "schedule"),
+    ("replaced_version", "schedule"),
+)  # fmt: skip
 _WINDOW_COLUMNS = (("tick_window", "schedule"), ("run_coverage", "schedule"))
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from grampus.ledger.runs.dataset_flow.earlier_rules import knows_earlier_rules
+from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
 _OF_DATE = """
@@ -38,12 +40,35 @@ def successes_of_date(db: Database, workflow: str, tick: int) -> list[Succeeded]
     return list(map(Succeeded._make, db.query(_OF_DATE, (workflow, tick))))
 
 
+def why_superseded(db: Database, run: str, graph: Graph) -> str:
+    """Returns why a run can't be retried, or "". An Airflow DAG's runs can always be cleared."""
+    if knows_earlier_rules(db) or graph.is_airflow:
+        return ""
+    later, what = _find_later_run(db, run)
+    if what != "date":
+        return ""
+    return (
+        f"the later run {later} has succeeded for the same date, and a retry of {run} would replace"
+        f" its data with older results. To run that date again, start it with --tick, or run:"
+        f" grampus run retry {later} --from TASK"
+    )
+
+
 def describe_later_run(db: Database, run: str) -> str:
     """Returns the warning for a retry of a finished run whose date or group has succeeded since,
     or ""."""
+    later, what = _find_later_run(db, run)
+    return later and (
+        f"the later run {later} has succeeded for the same {what}, and this retry may replace"
+        f" its data. To see it: grampus run show {later}"
+    )
+
+
+def _find_later_run(db: Database, run: str) -> tuple[str, str]:
+    """Returns that run and what they share, or empty texts."""
     row = db.one("SELECT state, ended, seq FROM run WHERE id = ? AND ended IS NOT NULL", (run,))
     if row is None:
-        return ""
+        return "", ""
     state, ended, seq = row
     others, what = list[Succeeded](), "date"
     if date := db.one("SELECT workflow, tick, schedule FROM run_tick WHERE run = ?", (run,)):
@@ -59,12 +84,8 @@ def describe_later_run(db: Database, run: str) -> str:
         if (other.ended, other.seq) > (ended, seq) or (state != "SUCCEEDED" and other.seq > seq)
     ]
     if not later:
-        return ""
-    newest = max(later, key=lambda other: (other.ended, other.seq))
-    return (
-        f"the later run {newest.run} has succeeded for the same {what}, and this retry may replace"
-        f" its data. To see it: grampus run show {newest.run}"
-    )
+        return "", ""
+    return max(later, key=lambda other: (other.ended, other.seq)).run, what
 
 
 def _find_group(db: Database, run: str) -> tuple[str, str] | None:

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from grampus.domain.datasets.options import read_key, uses_of
-from grampus.domain.datasets.partition_names import is_pattern, select, takes_all
+from grampus.domain.datasets.partition_names import name_ranges, select
 from grampus.domain.datasets.partition_states import ABSENT, EXPIRED, Histories, PartitionState
 from grampus.domain.datasets.partitions import Partition
 from grampus.ledger.runs.dataset_rows import (
@@ -28,7 +28,6 @@ MANY_PARTITIONS = 100
 IN_VERSION = "p.first <= ?3 AND (p.last IS NULL OR p.last >= ?3)"
 _STATE = ", ".join(f"p.{column}" for column in PartitionState._fields)
 _first = itemgetter(1 + PartitionState._fields.index("first"))
-_LAST_CHARACTER = "\U0010ffff"
 #: The first names on one side of ?4. Both limits keep it cheap enough for the event loop.
 _BESIDE = f"""
 SELECT part FROM (
@@ -92,31 +91,13 @@ def query_states(
         " CROSS JOIN dataset_partition p INDEXED BY sqlite_autoindex_dataset_partition_1"
         " ON p.name = ?1 AND p.line = ?2 AND p.part BETWEEN r.value ->> 0 AND r.value ->> 1"
         f" WHERE {condition}",
-        (*key, as_json(_name_ranges(selectors))),
+        (*key, as_json(name_ranges(selectors))),
     )
     rows: list[Any] = msgspec.json.decode(found)
     if not any("*" in each[:-1] for each in selectors):
         return rows
     names = set(select(selectors, {row[0] for row in rows})[0])
     return [row for row in rows if row[0] in names]
-
-
-def _name_ranges(selectors: Sequence[str]) -> list[tuple[str, str]]:
-    """Returns ranges that don't overlap, and contain all names that the selectors can match."""
-    ranges = []
-    for selector in ("*",) if takes_all(selectors) else selectors:
-        prefix = selector.partition("*")[0]
-        if not is_pattern(selector):
-            ranges.append((selector, selector))
-            prefix += "/"
-        ranges.append((prefix, prefix + _LAST_CHARACTER))
-    merged: list[tuple[str, str]] = []
-    for first, last in sorted(ranges):
-        if merged and first <= merged[-1][1]:
-            merged[-1] = merged[-1][0], max(last, merged[-1][1])
-        else:
-            merged.append((first, last))
-    return merged
 
 
 def _read_present(db: Database, key: VersionKey, selectors: Sequence[str]) -> list[Any]:

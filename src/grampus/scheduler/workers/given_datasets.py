@@ -17,7 +17,14 @@ from grampus.domain.datasets.records import describe_no_records, is_records, own
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.deployments.dataset_writers import is_joining
-from grampus.ledger.runs.dataset_flow.earlier_rules import has_earlier_rules, read_as_viewed
+from grampus.ledger.runs.dataset_flow.dated_writers import DatedWriter, find_dated_writer
+from grampus.ledger.runs.dataset_flow.earlier_rules import (
+    has_earlier_rules,
+    knows_earlier_rules,
+    read_as_viewed,
+)
+from grampus.ledger.runs.dataset_flow.inputs import Inputs, read_levels
+from grampus.ledger.runs.dataset_flow.selection import why_too_late_to_add
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
     is_draft,
@@ -32,6 +39,7 @@ from grampus.ledger.runs.dataset_rows import (
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import (
     MANY_PARTITIONS,
+    StoredPartition,
     read_depth,
     read_given_partitions,
     read_names_near,
@@ -40,7 +48,6 @@ from grampus.ledger.runs.partition_rows import (
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.work.dated_reads import refuse_at_start
 from grampus.protocol import Assign
-from grampus.scheduler.workers.repeated_hours import describe_repeated_hours
 from grampus.storage.sqlite import Database
 
 #: The root indexes in one assignment have at most so many bytes. Further ones are sent as blobs.
@@ -109,6 +116,15 @@ def read_datasets(
         if use.is_write and (why := why_read_only(db, run, name)):
             return (), why
         key = _read_version(db, graph, run, index, use)
+        if (
+            key
+            and use.is_write
+            and not use.partitions
+            and name not in graph.written_as_latest(index)
+        ):
+            inputs = Inputs(db, read_levels(db, queries.graph, run, index))
+            if why := why_too_late_to_add(db, inputs, key):
+                return (), why
         content = None if key is None else read_content(db, key)
         if is_records(name) and content is None:
             if key is not None:
@@ -135,13 +151,17 @@ def read_datasets(
         given = GivenDataset(
             name, base or key.version, content, trial, selectors,
             depth=depth or 0, is_also_written=use.is_also_written,
+            names_folders=use.writes_partitions and not knows_earlier_rules(db),
         )  # fmt: skip
         if selectors or depth is not None or use.allows_missing:
             from grampus.scheduler.workers.given_partitions import with_partitions
 
             is_earlier = has_earlier_rules(db, graph.workflow)
             read = read_as_viewed if is_earlier else read_given_partitions
-            stored = read(db, run, graph, index, name, is_write=use.is_write)
+            if depth is not None and (writer := _find_rebuilder(queries, run, index, use)):
+                stored: list[StoredPartition] | None = writer.read_bases(key)
+            else:
+                stored = read(db, run, graph, index, name, is_write=use.is_write)
             find_near = partial(read_names_near, db, key)
             if isinstance(
                 selected := with_partitions(given, use, stored, new_blobs, find_near, empty), str
@@ -150,6 +170,15 @@ def read_datasets(
             given = selected
         found.append(given)
     return tuple(found), ""
+
+
+def _find_rebuilder(
+    queries: RunQueries, run: str, index: int, use: DatasetUse
+) -> DatedWriter | None:
+    """Returns a writer of partitions if it starts from what the dates before it have left."""
+    if not use.is_write or use.replaces:
+        return None
+    return find_dated_writer(queries.database, queries.graph, run, index, use.dataset)
 
 
 def _describe_unmatched(
@@ -191,7 +220,7 @@ def read_warnings(queries: RunQueries, graph: Graph, run: str, index: int) -> tu
         return ()
     written, workflow = sorted(graph.task(index).writes), graph.workflow.name
     joined = (describe_joining(x) for x in written if is_joining(queries, run, workflow, x))
-    return (*joined, *describe_repeated_hours(queries, graph, run, index))
+    return tuple(joined)
 
 
 def with_format(assign: Assign) -> Assign:

@@ -44,7 +44,7 @@ def _why_wrong_depth(given: GivenDataset, use: DatasetUse) -> str:
     name, depth = given.dataset, given.depth
     for selector in given.selectors if depth else ():
         is_above = use.is_write and selector != "*" and depth_of(selector) < depth
-        if is_above or depth_of(selector) > depth:
+        if (is_above and not given.names_folders) or depth_of(selector) > depth:
             levels = "1 level" if depth == 1 else f"{depth} levels"
             return (
                 f"the partitions of dataset {name} have {levels}, but {selector} has"

@@ -275,8 +275,9 @@ class Datasets:
     def undo(self, run: str, *, dry_run: bool = False) -> DatasetUndo:
         """Undoes what a run has written, in all of its datasets at once.
 
-        That also undoes later writes to them. Raises NotFound, and Refused while a task writes one
-        of them, or if a version has expired. Then nothing has changed.
+        Of a partitioned dataset, only the run's partitions go back. That also undoes later writes
+        to them. Raises NotFound, and Refused while a task writes one of the datasets, or if a
+        version has expired. Then nothing has changed.
 
         `dry_run`: only returns which datasets and runs this would affect.
         """

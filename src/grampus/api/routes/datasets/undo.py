@@ -28,8 +28,9 @@ router = new_router("/api/v1/runs", wait_until_current, tags=["datasets"])
     "/{id}/undo-writes",
     operation_id="undoWrites",
     summary="Restore every dataset that a run wrote to its version before that run",
-    description="This also undoes later writes to them. Either all of them go back, or none. You"
-    " need the role author on each of them too.",
+    description="Of a partitioned dataset, only the run's partitions go back. This also undoes"
+    " later writes to them, so check with `dry_run` first. Either all datasets go back, or none."
+    " You need the role author on each of them too.",
     responses=responses(*WRITES, "not-found", "ambiguous-id", "conflict"),
 )
 @may_be_heavy
@@ -52,5 +53,7 @@ async def undo_writes(
         empty = Content(content_hash(root), root, 0, 0)
         command = UndoWrites(backend.clock.now(), run, tuple(reversals), empty, author, sender)
         unwrap_answer(await backend.propose(command))
-    undone = await describe_undone(backend, reversals, rights.visible, is_done=not asked.dry_run)
+    undone = await describe_undone(
+        backend, reversals, rights.visible, is_done=not asked.dry_run, run=run
+    )
     return DatasetUndo(run=run, datasets=list(map(DatasetReversal.of, reversals)), **dict(undone))

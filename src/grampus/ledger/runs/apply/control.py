@@ -57,7 +57,7 @@ from grampus.ledger.runs.dataset_flow.ordering import graph_of_run, read_orderin
 from grampus.ledger.runs.events import RunCancelling, RunPaused, RunResumed, RunRetried, TaskReset
 from grampus.ledger.runs.former_names import present_name
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.later_runs import describe_later_run
+from grampus.ledger.runs.later_runs import describe_later_run, why_superseded
 from grampus.ledger.runs.transitions import run_step, task_step
 
 
@@ -113,6 +113,8 @@ def retry_run(
         return refusal
     if not owned and (refusal := _refuse_part_of_atomic(tx, row.id, graph)):
         return refusal
+    if why := why_superseded(tx.db, row.id, graph):
+        return Refusal("conflict", why)
     deleted = None if trial else _check_not_deleted(tx, row)
     planned = deleted or plan_round(tx, row, graph, command.task)
     if isinstance(planned, Refusal):

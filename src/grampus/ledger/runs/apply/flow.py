@@ -18,6 +18,7 @@ from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.airflow import AirflowJudge, Ruling
 from grampus.ledger.runs.apply.datasets.no_data import record_no_data
 from grampus.ledger.runs.apply.datasets.skips import leave_bases
+from grampus.ledger.runs.apply.datasets.task_commits import withdraw_writes
 from grampus.ledger.runs.apply.mapped_groups import MappedGroups
 from grampus.ledger.runs.apply.maps import CANCELLED, STOPPED, begin_map, halt_map, running_maps
 from grampus.ledger.runs.apply.rows.run_rows import (
@@ -93,6 +94,9 @@ class Flow:
             )
         if self._graph.has_datasets or self._graph.starts:
             passed = [i for i, _, after in ended if not self._graph.rules.breaks(i, after)]
+            for index in passed:
+                if index in self._graph.maps and not self._graph.is_dynamic:
+                    withdraw_writes(tx, self._at, run, self._graph, index)
             leave_bases(tx, run, self._graph, passed)
             if tx.version >= DATES_VERSION:
                 # Without a mark, a task is skipped because its run stops.

@@ -16,7 +16,7 @@ from grampus.ledger.runs.apply.workflows.trials import is_trial, submit_trial
 from grampus.ledger.runs.commands import Refusal, SubmitRun, SubmitTrialPart
 from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.later_runs import describe_later_run
+from grampus.ledger.runs.later_runs import describe_later_run, why_superseded
 
 _AnyPart = SubmitPart | SubmitTrialPart
 
@@ -34,6 +34,9 @@ def submit_part(tx: RunTransaction, command: SubmitPart) -> str | Refusal:
     graph = tx.find_graph(command.workflow, command.version)
     if published is None or graph is None:
         return Refusal("not-found", f"there is no workflow {command.workflow}")
+    is_retry = Selection.parse(command.task).unfinished
+    if is_retry and (why := why_superseded(tx.db, command.source, graph)):
+        return Refusal("conflict", why)
     part = _plan_part(tx, command, graph)
     if isinstance(part, Refusal):
         return part
@@ -59,7 +62,6 @@ def submit_part(tx: RunTransaction, command: SubmitPart) -> str | Refusal:
         schedule=schedule,
         part=part,
     )
-    is_retry = Selection.parse(command.task).unfinished
     if is_retry and (warning := describe_later_run(tx.db, command.source)):
         add_warning(tx, command.run, warning)
     if waiting.reason and waiting.cancel_oldest:

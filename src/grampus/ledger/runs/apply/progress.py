@@ -21,6 +21,7 @@ from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.datasets.publishing import end_atomic_run
 from grampus.ledger.runs.apply.datasets.skips import leave_bases
 from grampus.ledger.runs.apply.datasets.snapshots import end_snapshots
+from grampus.ledger.runs.apply.datasets.task_commits import withdraw_writes
 from grampus.ledger.runs.apply.failed_dags import pause_if_failing
 from grampus.ledger.runs.apply.flow import BY_RULE, End, Flow
 from grampus.ledger.runs.apply.maps import MapEnd, end_element
@@ -45,6 +46,7 @@ from grampus.ledger.runs.apply.rows.run_rows import (
 )
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_flow.inputs import END
 from grampus.ledger.runs.events import RunFinished, RunPaused, RunStarted
 from grampus.ledger.runs.former_names import find_heir
 from grampus.ledger.runs.gate import ALONE_IN_SCHEDULE, ALONE_IN_WORKFLOW, run_limit
@@ -246,6 +248,8 @@ def _end_if_done(tx: RunTransaction, at: int, row: RunRow) -> bool:
     if graph.has_datasets or graph.starts:
         end_snapshots(tx, row.id)
         if graph.is_dynamic:  # Its function may not have called a writer.
+            if state == RunState.SUCCEEDED:
+                withdraw_writes(tx, at, row.id, graph, END)
             leave_bases(tx, row.id, graph, range(len(graph.tasks)))
     if graph.workflow.atomic:
         state, reason = end_atomic_run(tx, at, row.id, state, reason)

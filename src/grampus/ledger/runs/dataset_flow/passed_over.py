@@ -20,6 +20,7 @@ from grampus.storage.sqlite import Database
 _MAX_NAMED = 3
 #: The last write of each run, and each put. ?3 has the reader's date for each workflow before it.
 #: Going back adds no data, so it only counts if it goes back beyond the reader's version.
+#: Nor does the version of an older date that the table has hidden at once.
 _NOT_LATER_DATES = f"""
 SELECT max(w.version), w.workflow, w.top, w.tick - d.value, {IS_DATED}, w.repair, w.backfill,
     (SELECT created FROM run WHERE id = w.top), nullif(w.parent, w.version - 1)
@@ -27,6 +28,10 @@ FROM dataset_write w LEFT JOIN json_each(?3) d ON d.key = w.workflow
 WHERE w.name = ?1 AND w.version > ?2 AND NOT w.is_undone
 AND w.parent NOT BETWEEN ?2 AND w.version - 2
 AND (d.value IS NULL OR w.tick <= d.value OR NOT {IS_DATED})
+AND NOT EXISTS (
+    SELECT 1 FROM dataset_version WHERE name = ?1 AND trial = '' AND restored AND task != ''
+    AND version IN (w.version, w.version + 1)
+)
 GROUP BY iif(w.top = '', w.version, w.top) ORDER BY 1
 """
 _WRITTEN = "SELECT at FROM dataset_version WHERE name = ? AND trial = ? AND version = ?"

@@ -6,7 +6,8 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from grampus.domain.datasets.versions import version_name
-from grampus.domain.flow.elements import FIRST_ELEMENT
+from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
+from grampus.ledger.runs.dataset_flow.earlier_rules import knows_earlier_rules
 from grampus.ledger.runs.dataset_flow.earlier_runs import has_unknown_input
 from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs, has_later_element
 from grampus.ledger.runs.dataset_flow.kept_readers import why_readers_differ
@@ -38,6 +39,8 @@ AND (NOT is_undone OR version = ?4)
 class Choice(NamedTuple):
     key: VersionKey
     warning: str = ""
+    #: The task fails with the warning instead.
+    is_refused: bool = False
 
 
 def find_expected(db: Database, inputs: Inputs, latest: VersionKey) -> VersionKey:
@@ -70,6 +73,8 @@ def advance(db: Database, inputs: Collection[Input], latest: VersionKey) -> Vers
 
 def choose(db: Database, inputs: Inputs, latest: VersionKey, *, writes: bool) -> Choice:
     """A writer always gets the latest version, because an older one would lose others' rows."""
+    if writes and (why := why_too_late_to_add(db, inputs, latest)):
+        return Choice(latest, why, is_refused=True)
     if writes:
         warning = _why_undone(db, inputs, latest) or _why_mixed(db, inputs, latest, "writes")
         warning = warning or _why_overtaken(db, inputs, latest, "writes")
@@ -101,6 +106,25 @@ def choose(db: Database, inputs: Inputs, latest: VersionKey, *, writes: bool) ->
     if not any(each.writer for each in _before(inputs, key)):
         warning = warning or why_readers_differ(db, inputs, key)
     return Choice(key, warning)
+
+
+def why_too_late_to_add(db: Database, inputs: Inputs, key: VersionKey) -> str:
+    """Returns why a repeated writer can't continue from what an earlier writer of its run has left
+    in an unpartitioned dataset, or "". It would also work on the rows of the runs in between."""
+    own, task = inputs.before.get(key.name, {}).get(inputs.workflow), inputs.levels[0]
+    if own is None or own.writer is None or key.trial or knows_earlier_rules(db):
+        return ""
+    is_same_map = own.writer.run == task.run and own.writer.idx == task_index(task.idx)
+    if is_same_map or not inputs.is_repeated or read_shape(db, key):
+        return ""
+    if not _has_run_again(db, inputs, own, key):
+        return ""
+    return (
+        f"another run has written {key.name} since {inputs.path(own.writer)} did, so it would work"
+        f" on that run's data too. To write this run's data again, rerun with --from"
+        f" {_first_writers(db, inputs, key.name)}. If it can work on any version, use"
+        f" {key.name}@latest in `writes`, and retry with --latest"
+    )
 
 
 def _find_partitioned(db: Database, inputs: Inputs, expected: VersionKey) -> VersionKey | None:

@@ -13,17 +13,15 @@ from msgspec.structs import replace
 
 from grampus.datasets.blobs import Damaged, Fetch
 from grampus.datasets.commit import Committed, commit
-from grampus.datasets.entries import REPLACED_FILE, show_path
+from grampus.datasets.entries import show_path
 from grampus.datasets.index import Index
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.options import describe_read_only
-from grampus.domain.datasets.partition_names import takes_all
 from grampus.domain.datasets.versions import (
     MAX_BLOBS,
     Change,
     PartitionedChange,
     unpack_hashes,
-    version_name,
 )
 from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.errors import GrampusError, TooLarge, UsageError
@@ -192,7 +190,8 @@ class DatasetCommitter:
         if (folder := loan.locate()) is None:
             raise TaskFailure(
                 f"{refusal}: the task has removed that folder, or replaced it with a file or a"
-                " link. The dataset is unchanged. To empty it, create the folder again",
+                " link. The dataset is unchanged. To empty it, create the folder again, and add"
+                " `allow_empty`",
                 (OUTPUT_NOT_KEPT,),
             )
         if staged.has_secrets and staged.masks is None:
@@ -201,8 +200,6 @@ class DatasetCommitter:
 
         def work() -> T:
             opened = self._open(loan, thread)
-            if _can_empty(loan, opened) and not _has_files(folder):
-                self._warnings.append(_describe_emptied(loan))
             return save(folder, opened, thread, lambda x: skipped.append(f"{loan.folder}/{x}"))
 
         try:
@@ -311,24 +308,3 @@ class DatasetCommitter:
                 f" reads the dataset {loan.given.dataset}. To save them, use `writes` instead of"
                 " `reads`. Write temporary files to a temporary directory"
             )
-
-
-def _can_empty(loan: Loan, opened: Opened) -> bool:
-    """Returns True if the dataset has files, and an empty folder would delete them all."""
-    given = loan.given
-    if not loan.replaces:
-        return bool(opened.files) and takes_all(given.selectors)
-    return not given.selectors and bool(opened.existing or (given.content and given.content.files))
-
-
-def _has_files(folder: str) -> bool:
-    return any(set(files) - {REPLACED_FILE} for _, _, files in os.walk(folder))
-
-
-def _describe_emptied(loan: Loan) -> str:
-    name = loan.given.dataset
-    text = f"it deleted all files of the dataset {name}"
-    if loan.given.trial:
-        return text
-    before = version_name(name, loan.given.version)
-    return f"{text}. If that was a mistake, run: grampus dataset put {name} {before}"

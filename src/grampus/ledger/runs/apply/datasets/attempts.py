@@ -13,27 +13,30 @@ from grampus.domain.datasets.formats import WORKER_TOO_OLD
 from grampus.domain.datasets.no_data import empty_key
 from grampus.domain.datasets.options import in_full
 from grampus.domain.datasets.records import is_records
-from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
+from grampus.domain.datasets.versions import Change, version_name
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState
-from grampus.ledger.runs.apply.datasets.dated_partitions import warn_of_later_dates
+from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.datasets.earlier_reads import copy_view, record_view
 from grampus.ledger.runs.apply.datasets.handing_on import leave, record_seen
 from grampus.ledger.runs.apply.datasets.named_partitions import (
     has_other_element_read,
     link_named_partitions,
 )
-from grampus.ledger.runs.apply.datasets.partition_commits import add_partitions
 from grampus.ledger.runs.apply.datasets.partition_stages import take_offer, why_bad_offer
 from grampus.ledger.runs.apply.datasets.snapshots import choose_from_snapshot
-from grampus.ledger.runs.apply.datasets.versions import Source, add_version, forget_ticks
+from grampus.ledger.runs.apply.datasets.task_commits import commit_partitions, commit_whole
+from grampus.ledger.runs.apply.datasets.versions import Source, forget_ticks
+from grampus.ledger.runs.apply.datasets.write_refusals import why_emptied
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning, withdraw_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, ReportAttempt
+from grampus.ledger.runs.dataset_flow.dated_writers import find_dated_writer
 from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_flow.earlier_rules import has_earlier_rules, knows_earlier_rules
 from grampus.ledger.runs.dataset_flow.inputs import Inputs, lacks_period, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
+from grampus.ledger.runs.dataset_flow.replacements import find_hidden_base
 from grampus.ledger.runs.dataset_flow.rivals import find_rival
 from grampus.ledger.runs.dataset_flow.selection import Choice, choose, is_about_order
 from grampus.ledger.runs.dataset_flow.turns import Turns
@@ -98,7 +101,9 @@ def give_versions(
     for name in sorted(task.writes):
         if round > 1:
             _withdraw_order_warning(tx, run, index, name)
-        key = _select(tx, run, graph, index, latest_key(db, name, line))
+        writer = None if line else find_dated_writer(db, tx.find_graph, run, index, name)
+        key = None if writer is None else find_hidden_base(db, writer, at)
+        key = key or _select(tx, run, graph, index, latest_key(db, name, line))
         _record_use(tx, run, index, key, (round, at, 1, *attempt))
     if trial and (task.writes or any(latest_key(db, name, trial).trial for name in task.reads)):
         forget_ticks(tx, trial)
@@ -141,10 +146,10 @@ def _select(
         choice = Choice(latest)  # Rule 1.
     elif not writes:
         choice = choose_from_snapshot(tx, levels, latest.name)
-    key, warning = choice or choose(tx.db, Inputs(tx.db, levels), latest, writes=writes)
+    key, warning, is_refused = choice or choose(tx.db, Inputs(tx.db, levels), latest, writes=writes)
     if key.version and not writes:
         record_seen(tx, levels, key.name, key.version)
-    if warning:
+    if warning and not is_refused:
         add_warning(tx, run, warning, index=index, counts=False)
     return key
 
@@ -223,16 +228,19 @@ def why_no_commit(
     db = tx.db
     for name in sorted(graph.task(index).writes):
         use = db.one(
-            f"SELECT trial, version FROM dataset_use WHERE {_CURRENT}"
+            f"SELECT trial, version, change FROM dataset_use WHERE {_CURRENT}"
             " AND session = ? AND n = ? AND change NOT NULL",
             (run, index, name, report.session, report.n),
         )
         if use is None:
             return f"its worker did not report what it has written to dataset {name}"
-        if why := why_bad_offer(tx, report, run, index, name):
+        if why := why_bad_offer(tx, report, run, graph, index, name):
+            return why
+        base, change = VersionKey(name, *use[:2]), _CHANGE.decode(use[2])
+        if tx.version >= DATES_VERSION and (why := why_emptied(db, graph, index, base, change)):
             return why
         if not _is_holder(tx, report, run, graph, index, name):
-            if why := _why_too_late(tx, run, graph, index, VersionKey(name, *use[:2])):
+            if why := _why_too_late(tx, run, graph, index, base):
                 return why
     return ""
 
@@ -302,7 +310,7 @@ def commit_changes(
     for name in sorted(task.writes):
         key, line = (run, index, name), line_of(db, run)
         change = _CHANGE.decode(db.value(f"SELECT change FROM dataset_use WHERE {_CURRENT}", key))
-        wrote, base = None, read_given(db, *key)
+        base = read_given(db, *key)
         worker = db.value("SELECT name FROM session WHERE id = ?", (report.session,))
         source = Source(
             report.at, task.keep, change.added, run, graph.workflow.name, graph.label(index),
@@ -310,11 +318,9 @@ def commit_changes(
         )  # fmt: skip
         if commit := take_offer(db, report, name, line):
             base = latest_key(db, name, line)  # Writers of other partitions may have come between.
-            warn_of_later_dates(tx, run, index, commit)
-            wrote = add_partitions(tx, commit, source)
-        elif change.content is not None:
-            blobs = unpack_hashes(change.blobs)
-            wrote = add_version(tx, name, line, change.content, blobs, source)
+            wrote = commit_partitions(tx, run, index, commit, source)
+        else:
+            wrote = commit_whole(tx, run, index, change, source)
         sql = f"UPDATE dataset_use SET wrote = ?, change = NULL WHERE {_CURRENT}"
         db.execute(sql, (WROTE_DRAFT if wrote and is_draft(line) else wrote, *key))
         if base is not None:

@@ -14,6 +14,7 @@ from grampus.domain.datasets.partition_names import LOOSE, MAX_PARTITIONS, depth
 from grampus.domain.datasets.partition_states import ABSENT
 from grampus.domain.datasets.versions import Content
 from grampus.ids import content_hash
+from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.datasets.earlier_outdating import (
     StateGroups,
     Writer,
@@ -26,6 +27,7 @@ from grampus.ledger.runs.apply.datasets.partition_links import (
     outdate_all_readers,
     update_undone_partitions,
 )
+from grampus.ledger.runs.apply.datasets.stack_rows import cover_stacks, take_stacks_back
 from grampus.ledger.runs.apply.datasets.versions import (
     Source,
     add_version,
@@ -119,6 +121,11 @@ class Commit(NamedTuple):
     goes_back: bool = False
     #: As for `add_version`.
     is_undo: bool = False
+    is_forced: bool = False
+    #: With `goes_back`, the version that it goes back to.
+    to: int = 0
+    #: Its caller stores the layers of the partitions. Otherwise it is a write without a date.
+    has_layers: bool = False
 
 
 def why_unfit(db: Database, commit: Commit) -> str:
@@ -204,7 +211,7 @@ def add_partitions(tx: RunTransaction, commit: Commit, source: Source) -> int | 
     forget_ticks(tx, trial_of_line(commit.line))
     shape, before = read_shape(db, base), _read_before(db, base, commit.changes)
     differences = _compare(db, before, commit.changes)
-    if shape and not differences and not commit.is_undo:
+    if shape and not differences and not (commit.is_undo or commit.is_forced):
         return None
     totals = (shape and read_content(db, base)) or Content("", None, 0, 0)
     content = Content(
@@ -231,6 +238,12 @@ def add_partitions(tx: RunTransaction, commit: Commit, source: Source) -> int | 
     if commit.goes_back and not key.trial:
         db.execute(_INHERIT_ORIGINS, (key.name, key.version))
         update_undone_partitions(tx, key, is_whole=bool(source.restored) or commit.is_undo)
+    if tx.version >= DATES_VERSION and not commit.has_layers:
+        if commit.goes_back and not key.trial:
+            is_whole = bool(source.restored) or commit.is_undo
+            take_stacks_back(tx, source.at, key, commit.changes, commit.to, is_whole=is_whole)
+        else:
+            cover_stacks(tx, source.at, key, commit.changes)
     return key.version
 
 
@@ -289,7 +302,9 @@ def plan_going_back(
     wanted = dict.fromkeys(present, ABSENT) | read_content_ids(db, to, selectors)
     changes = {part: id for part, id in wanted.items() if present.get(part) != id}
     shape = read_shape(db, to)
-    return Commit(to.name, line, shape.depth if shape else 0, changes, goes_back=True)
+    return Commit(
+        to.name, line, shape.depth if shape else 0, changes, goes_back=True, to=to.version
+    )
 
 
 def go_back(

@@ -6,13 +6,16 @@ from typing import NamedTuple
 
 import msgspec
 
-from grampus.domain.datasets.partition_names import takes_all
+from grampus.domain.datasets.partition_names import select, takes_all
+from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.datasets.dated_partitions import why_needs_tick
 from grampus.ledger.runs.apply.datasets.partition_commits import Changes, Commit, why_unfit
+from grampus.ledger.runs.apply.datasets.write_refusals import why_lossy
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import ReportAttempt
 from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_rows import latest_key, read_selectors
+from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import read_shape
 from grampus.storage.sqlite import Database
 
@@ -43,7 +46,7 @@ def close_stage(db: Database, name: str, key: str) -> None:
 
 
 def why_bad_offer(
-    tx: RunTransaction, report: ReportAttempt, run: str, index: int, name: str
+    tx: RunTransaction, report: ReportAttempt, run: str, graph: Graph, index: int, name: str
 ) -> str:
     """Returns why an attempt's changes don't suit the dataset's partitions, or ""."""
     db = tx.db
@@ -53,10 +56,13 @@ def why_bad_offer(
         return ""
     if stage.expected != len(stage.changes):
         return f"its worker did not report which partitions of dataset {name} it has written"
-    if not takes_all(selectors) and (others := stage.changes.keys() - set(selectors)):
+    has_dates = tx.version >= DATES_VERSION
+    named = select(selectors, stage.changes)[0] if has_dates else selectors
+    if not takes_all(selectors) and (others := stage.changes.keys() - set(named)):
         return f"it has written {name}/{min(others)}, which isn't in its `writes`"
     commit = Commit(name, line, stage.depth, stage.changes)
-    return why_unfit(db, commit) or why_needs_tick(tx, run, index, commit)
+    why = why_unfit(db, commit) or why_needs_tick(tx, run, index, commit)
+    return why_lossy(tx, report.at, run, graph, index, commit) if has_dates and not why else why
 
 
 def take_offer(db: Database, report: ReportAttempt, name: str, line: str) -> Commit | None:

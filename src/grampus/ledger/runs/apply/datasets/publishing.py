@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from grampus.domain.datasets.expiry import KEPT_FAILURES
 from grampus.domain.run import RunState
+from grampus.ledger.runs.apply.datasets.dated_commits import publish_partitions
 from grampus.ledger.runs.apply.datasets.handing_on import leave
 from grampus.ledger.runs.apply.datasets.partition_commits import (
     Commit,
-    add_partitions,
     read_own_changes,
 )
+from grampus.ledger.runs.apply.datasets.replaced_versions import add_replacement
 from grampus.ledger.runs.apply.datasets.versions import Source, add_version, delete_all_versions
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_flow.dated_writers import find_dated_writer
 from grampus.ledger.runs.dataset_flow.drafts import (
     IDLE_DRAFTS,
     ROUND_SIGN,
@@ -23,6 +25,7 @@ from grampus.ledger.runs.dataset_flow.drafts import (
     read_replaced_rounds,
 )
 from grampus.ledger.runs.dataset_flow.inputs import END, read_levels
+from grampus.ledger.runs.dataset_flow.replacements import read_replacer
 from grampus.ledger.runs.dataset_rows import (
     DRAFT_SIGN,
     WROTE_DRAFT,
@@ -155,9 +158,16 @@ def _add_last(tx: RunTransaction, at: int, run: str, last: VersionKey) -> Versio
         "SELECT sum(added), max(keep) FROM dataset_version WHERE name = ? AND trial = ?", last[:2]
     )
     source = writer._replace(at=at, added=min(added, content.size), keep=keep)
+    dated = find_dated_writer(db, tx.find_graph, run, END, last.name)
     if shape := read_shape(db, last):
         commit = Commit(last.name, outer, shape.depth, read_own_changes(db, last), publisher=run)
-        wrote = add_partitions(tx, commit, source)
+        wrote = publish_partitions(tx, dated, commit, last.trial, source)
+    elif dated is not None and (replacer := read_replacer(db, last)):
+        files, layer = (
+            (content, read_blobs(db, last)),
+            replacer.as_layer(dated.layer)._replace(replaces=bool(replacer.via)),
+        )
+        wrote = add_replacement(tx, layer, last.name, outer, files, source, run)
     else:
         wrote = add_version(tx, last.name, outer, content, read_blobs(db, last), source, run)
     if wrote and not is_draft(outer):
@@ -166,7 +176,7 @@ def _add_last(tx: RunTransaction, at: int, run: str, last: VersionKey) -> Versio
             " AND version = ? AND wrote = ?",
             (wrote, writer.run, last.name, last.trial, outer, before, WROTE_DRAFT),
         )
-    new = latest_key(db, last.name, outer)
+    new = VersionKey(last.name, outer, wrote) if wrote else latest_key(db, last.name, outer)
     db.execute(
         "UPDATE OR IGNORE dataset_use SET trial = ?, version = ?"
         " WHERE name = ? AND trial = ? AND version = ?",

@@ -89,7 +89,7 @@ def _take(tx: RunTransaction, levels: list[Level]) -> None:
             if position not in choices:
                 latest = latest_key(db, name, line)
                 choices[position] = choose(db, Inputs(db, reader), latest, writes=False)
-            key, warning = choices[position]
+            key, warning, _ = choices[position]
             sql = "INSERT INTO dataset_snapshot VALUES (?, ?, ?, ?, ?, ?)"
             db.execute(sql, (level.run, index, *key, warning))
 

@@ -7,7 +7,9 @@ from typing import NamedTuple
 
 from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Content
+from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.datasets.handing_on import record_write
+from grampus.ledger.runs.apply.datasets.stack_rows import delete_stacks
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import (
     KEEP_RELEASED_MS,
@@ -44,14 +46,15 @@ def add_version(
     source: Source,
     publisher: str = "",
     is_undo: bool = False,
+    is_forced: bool = False,
 ) -> int | None:
     """Adds a version on top of the latest one, and returns its number. Returns None if the latest
-    one has this content already. `publisher` is the atomic run whose draft it was. With `is_undo`,
-    it always adds one, which descends from `source.restored` even if that is 0."""
+    one has this content already, unless it `is_forced`. `publisher` is the atomic run whose draft
+    it was. With `is_undo`, it always adds one, which descends from `source.restored`, even 0."""
     base = latest_key(tx.db, name, trial)
     forget_ticks(tx, trial_of_line(trial))
     before = read_content(tx.db, base)
-    if before is not None and before.hash == content.hash and not is_undo:
+    if before is not None and before.hash == content.hash and not (is_undo or is_forced):
         return None
     key = insert_version(tx, base, trial, content, source, publisher, is_undo)
     _refer(tx, *key, set(blobs))
@@ -91,6 +94,8 @@ def _end_partitions(tx: RunTransaction, last: VersionKey) -> None:
         "UPDATE dataset_partition SET last = ?3 WHERE name = ?1 AND line = ?2 AND last IS NULL",
         last,
     )
+    if tx.version >= DATES_VERSION:
+        delete_stacks(tx, last.name, last.trial)
 
 
 def _forget_partitions(tx: RunTransaction, name: str, line: str, versions: Collection[int]) -> None:
@@ -163,4 +168,6 @@ def delete_all_versions(tx: RunTransaction, at: int, name: str, trial: str) -> i
     versions = [version for (version,) in tx.db.query(sql, (name, trial))]
     delete_versions(tx, at, name, trial, versions)
     _end_partitions(tx, VersionKey(name, trial, max(versions, default=0)))
+    if tx.version >= DATES_VERSION:
+        tx.db.execute("DELETE FROM replaced_version WHERE name = ? AND line = ?", (name, trial))
     return len(versions)

@@ -9,6 +9,7 @@ from grampus.domain.run import TaskState
 from grampus.domain.workflow import Approve, StartWorkflow
 from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.datasets.no_data import link_skipped_reader
+from grampus.ledger.runs.apply.datasets.task_commits import withdraw_writes
 from grampus.ledger.runs.apply.flow import BY_RULE, Flow
 from grampus.ledger.runs.apply.maps import begin_map
 from grampus.ledger.runs.apply.progress import end_map, end_task, finish_run_if_done
@@ -94,6 +95,7 @@ def _decide(tx: RunTransaction, at: int, decision: Decision) -> bool:
         if not link_skipped_reader(tx, row.id, graph, index):
             open_work(tx, at, row.id, task.name, index, "decide", because)
             return True
+        withdraw_writes(tx, at, row.id, graph, index, own=True)
     flow = Flow(tx, at, row, graph)
     match decision.outcome:
         case "go" if graph.tasks[index].map is not None:

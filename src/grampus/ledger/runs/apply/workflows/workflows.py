@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import SHARE_VERSION
+from grampus.ledger.apply_versions import DATES_VERSION, SHARE_VERSION
 from grampus.ledger.labels.rows import store_labels
 from grampus.ledger.runs.apply.progress import start_queued_runs
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -17,6 +17,7 @@ from grampus.ledger.runs.commands import (
     Refusal,
     unpack_definition,
 )
+from grampus.ledger.runs.dataset_flow.earlier_writers import is_earlier_writer
 from grampus.ledger.runs.events import WorkflowApplied, WorkflowDeleted, WorkflowPaused
 from grampus.ledger.runs.file_dates import date_version
 from grampus.ledger.runs.former_names import present_name
@@ -61,7 +62,9 @@ def apply_workflow(
             "SELECT content FROM workflow_version WHERE name = ? AND version = ?",
             (command.name, version),
         )
-        if newest == content and not deleted:
+        # Publishing it again is what ends the options that the upgrade has given it.
+        is_earlier = tx.version >= DATES_VERSION and is_earlier_writer(db, command.name, version)
+        if newest == content and not deleted and not is_earlier:
             is_open = tx.version >= SHARE_VERSION and has_all_keys(db, command.name, version)
             if tx.actor is None or not (is_open or awaits_team(db, command.name, version)):
                 return version, False
