@@ -1235,6 +1235,7 @@ CREATE TABLE work (
     due INTEGER, reason TEXT NOT NULL,
     PRIMARY KEY (run, idx)
 ) WITHOUT ROWID;
+CREATE INDEX work_for_dates ON work (run) WHERE kind = 'wait' AND reason GLOB 'to read *';
 
 CREATE TABLE worker_key (
     name TEXT PRIMARY KEY, key TEXT NOT NULL, token TEXT NOT NULL, at INTEGER NOT NULL

@@ -37,6 +37,8 @@ class Days:
         self.site, self.db = site, site.db
         #: The workflows and days whose attempts fail, and those whose attempts go on running.
         self.broken, self.slow = set(), set()
+        #: Those whose writers find nothing to write.
+        self.without_rows = set()
         #: The most attempts that each workflow has had at once.
         self.most = {}
 
@@ -85,7 +87,8 @@ class Days:
         for use in (use for use in uses if use.is_write):
             own = f"day=2026-03-{self._date(key)[1]:02}"
             names = [own if each == "*" else each for each in given[use.key].selectors]
-            return site.succeed(key, dict.fromkeys(names, str(amount)), use.dataset)
+            text = None if self._date(key) in self.without_rows else str(amount)
+            return site.succeed(key, dict.fromkeys(names, text), use.dataset)
         return site.succeed(key)
 
     def start(self, workflow, day):

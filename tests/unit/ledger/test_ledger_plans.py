@@ -50,11 +50,11 @@ from tests.support.worlds.world import World
 from tests.unit.ledger.test_ledger_model_services import ModelServices
 from tests.unit.ledger.test_ledger_models import add_command
 
-#: Tables that stay small on every node, and parts of `run` with a limit (`candidate`).
+#: Tables that stay small on every node, and parts of `run` with a limit (`candidate`, `family`).
 SMALL = (
     "service", "meta", "workflow", "session", "schedule", "alert_rule", "alert_mute",
     "alert_channel", "pool", "pool_version", "passing", "candidate", "reserved_group", "quota",
-    "service_probation", "gateway", "dataset_writer", "dataset_hold",
+    "service_probation", "gateway", "dataset_writer", "dataset_hold", "family",
 )  # fmt: skip
 #: Run rarely, on a thread of its own: count all runs and notifications for `/metrics`.
 RARE = (
@@ -67,7 +67,13 @@ ORDERED = ("run_by_seq", "run_by_end")
 #: Finds the runs of one owner, which are few enough to sort.
 OWNED = "id IN (SELECT run FROM origin WHERE owner = ? AND owner != '')"
 #: Indexes that contain only live attempts, active backfills and messages that are under way.
-LIVE = {"attempt_live", "backfill_open", "notification_open", "partition_claim_held"}
+LIVE = {
+    "attempt_live",
+    "backfill_open",
+    "notification_open",
+    "partition_claim_held",
+    "work_for_dates",
+}
 #: Reads all attempts that a worker has ever run in its session, although it uses a key.
 WHOLE_SESSION = re.compile(r"SEARCH (a|attempt) USING PRIMARY KEY \(session=\?\)")
 

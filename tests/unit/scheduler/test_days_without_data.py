@@ -40,7 +40,8 @@ def test_the_readers_of_a_skipped_writer_are_skipped_until_its_data_comes(days, 
     days.add("summary", task("summary", [f"report/{TODAY}"]))
     days.until(13)
     assert days.step("report", 12) == (
-        "SKIPPED there is no data in sales/day=2026-03-12, whose writer was skipped"
+        "SKIPPED there is no data in sales/day=2026-03-12, because its writer was skipped or"
+        " wrote nothing"
     )
     assert days.step("summary", 12).startswith("SKIPPED there is no data in report/day=2026-03-12")
     assert days.table("summary") == {11: 10, 13: 10}
@@ -59,6 +60,19 @@ def test_a_reader_with_other_data_or_with_allow_missing_runs_without_the_empty_d
     assert days.table("window") == {12: 10, 13: 10}
     assert days.table("optional") == {11: 10, 12: 0, 13: 10}
     assert days.table("total") == {11: 10, 12: 10, 13: 20}
+
+
+def test_a_day_that_is_emptied_takes_away_what_its_readers_wrote(days):
+    load = task("sales")
+    load["writes"][SALES]["allow_empty"] = True
+    days.add("load", load)
+    days.add("report", {"step": task("report", [SALES]), "then": task("more", after=["step"])})
+    days.until(12)
+    days.without_rows = {("load", 11)}
+    days.start("load", 11)
+    days.start("report", 11)
+    assert days.step("report", 11).startswith("SKIPPED there is no data")
+    assert days.table("report") == days.table("more") == {12: 10}
 
 
 def test_a_table_can_begin_with_a_day_without_data(days):

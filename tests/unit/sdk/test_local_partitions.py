@@ -73,7 +73,7 @@ def test_the_reader_of_a_skipped_writer_is_skipped_unless_it_has_other_data():
         reader("window", "y=1/d=2", "y=1/d=3")
 
     done = flow.local()
-    assert done.reasons["day"] == "there is no data in sales/y=1/d=3, whose writer was skipped"
+    assert done.reasons["day"].startswith("there is no data in sales/y=1/d=3, because its writer")
     assert done.outputs == {"window": ["y=1/d=2/a"]}
 
 

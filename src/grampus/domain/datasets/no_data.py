@@ -1,6 +1,6 @@
 """The terms of the rule that no data isn't missing data.
 
-A partition is *empty* if it doesn't exist because its writer was skipped.
+A partition is *empty* if it doesn't exist because its writer was skipped, or had nothing to write.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ NO_DATA = "there is no data in "
 
 def describe_no_data(partitions: Sequence[str]) -> str:
     others = f" and {len(partitions) - 1:,} more" if partitions[1:] else ""
-    return f"{NO_DATA}{partitions[0]}{others}, whose writer was skipped"
+    return f"{NO_DATA}{partitions[0]}{others}, because its writer was skipped or wrote nothing"
 
 
 def empty_key(key: str) -> str:

@@ -5,3 +5,6 @@ CREATE TABLE no_data (
     task TEXT NOT NULL,
     PRIMARY KEY (name, schedule, tick, writer)
 ) STRICT, WITHOUT ROWID;
+
+-- The readers that wait for dates (`waiting_runs.py`).
+CREATE INDEX work_for_dates ON work (run) WHERE kind = 'wait' AND reason GLOB 'to read *';

@@ -16,7 +16,7 @@ from grampus.domain.flow.rules import FINAL, TaskEnd, waits_for_leader
 from grampus.domain.run import RunState, TaskState
 from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.airflow import AirflowJudge, Ruling
-from grampus.ledger.runs.apply.datasets.no_data import record_no_data
+from grampus.ledger.runs.apply.datasets.no_data import record_no_data, withdraw_after_no_data
 from grampus.ledger.runs.apply.datasets.skips import leave_bases
 from grampus.ledger.runs.apply.datasets.task_commits import withdraw_writes
 from grampus.ledger.runs.apply.mapped_groups import MappedGroups
@@ -190,6 +190,8 @@ class Flow:
             self.go_on(index, verdict.reason)
         else:
             mark = BY_RULE if verdict.state == TaskState.SKIPPED else ""
+            if mark and self._graph.has_datasets:
+                withdraw_after_no_data(self._tx, self._at, self._row.id, self._graph, index)
             self.end([(index, TaskState.WAITING, verdict.state)], verdict.reason, mark=mark)
 
     def _is_set_up(self, index: int) -> bool:

@@ -13,12 +13,12 @@ TO_READ = "to read "
 _FOR_DATES = f"w.kind = 'wait' AND w.reason GLOB '{TO_READ}*'"
 #: A dynamic run's function is task 0, and may keep its process while it waits for its calls.
 _IS_BUSY = f"""
-EXISTS (SELECT 1 FROM work w WHERE w.run = f.id AND NOT ({_FOR_DATES}))
-OR EXISTS (SELECT 1 FROM run q WHERE q.id = f.id AND q.state IN ('QUEUED', 'CANCELLING'))
-OR EXISTS (SELECT 1 FROM task_run t WHERE t.run = f.id AND t.state IN ('READY', 'RETRYING'))
-OR EXISTS (SELECT 1 FROM element e WHERE e.run = f.id AND e.state IN ('READY', 'RETRYING'))
-OR EXISTS (SELECT 1 FROM attempt a WHERE a.run = f.id AND a.ended IS NULL
-    AND (a.task != 0 OR NOT EXISTS (SELECT 1 FROM call c WHERE c.run = f.id)))
+EXISTS (SELECT 1 FROM work w WHERE w.run = family.id AND NOT ({_FOR_DATES}))
+OR EXISTS (SELECT 1 FROM run q WHERE q.id = family.id AND q.state IN ('QUEUED', 'CANCELLING'))
+OR EXISTS (SELECT 1 FROM task_run t WHERE t.run = family.id AND t.state IN ('READY', 'RETRYING'))
+OR EXISTS (SELECT 1 FROM element e WHERE e.run = family.id AND e.state IN ('READY', 'RETRYING'))
+OR EXISTS (SELECT 1 FROM attempt a WHERE a.run = family.id AND a.ended IS NULL
+    AND (a.task != 0 OR NOT EXISTS (SELECT 1 FROM call c WHERE c.run = family.id)))
 """
 #: SQL condition for a row of `run`: with its sub-runs, it has such a wait and nothing else to do.
 #: The second term is computed once, and spares the rest while nothing waits.
@@ -26,9 +26,9 @@ IS_WAITING = f"""(run.ruled AND EXISTS (SELECT 1 FROM work w WHERE {_FOR_DATES})
     WITH RECURSIVE family (id) AS (
         SELECT run.id UNION ALL SELECT s.child FROM family CROSS JOIN sub_run s ON s.run = family.id
     )
-    SELECT max(EXISTS (SELECT 1 FROM work w WHERE w.run = f.id AND {_FOR_DATES}))
+    SELECT max(EXISTS (SELECT 1 FROM work w WHERE w.run = family.id AND {_FOR_DATES}))
         AND NOT max({_IS_BUSY})
-    FROM family f
+    FROM family
 ))"""
 _WITH_PARENTS = f"""
 WITH RECURSIVE up (id) AS (
@@ -40,7 +40,7 @@ _WAITS = f"""
 WITH RECURSIVE family (id) AS (
     SELECT ? UNION ALL SELECT s.child FROM family CROSS JOIN sub_run s ON s.run = family.id
 )
-SELECT w.run, w.idx FROM family f CROSS JOIN work w ON w.run = f.id WHERE {_FOR_DATES} LIMIT ?
+SELECT w.run, w.idx FROM family CROSS JOIN work w ON w.run = family.id WHERE {_FOR_DATES} LIMIT ?
 """
 
 

@@ -8,19 +8,23 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from grampus.domain.datasets.options import partition_templates
-from grampus.domain.datasets.partition_names import MAX_PARTITIONS
+from grampus.domain.datasets.no_data import NO_DATA
+from grampus.domain.datasets.options import partition_templates, write_in_full
+from grampus.domain.datasets.partition_names import MAX_PARTITIONS, select
 from grampus.domain.run import TaskState
+from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.datasets.link_names import read_named
 from grampus.ledger.runs.apply.datasets.named_partitions import link_named_partitions
+from grampus.ledger.runs.apply.datasets.task_commits import withdraw_writes
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_flow.inputs import Level, path_of, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
 from grampus.ledger.runs.dataset_flow.writes import read_date
-from grampus.ledger.runs.dataset_rows import latest_key
+from grampus.ledger.runs.dataset_rows import latest_key, read_selectors
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import read_content_ids
+from grampus.storage.sqlite import Database
 
 _FORGET = "DELETE FROM no_data WHERE name = ? AND schedule = ? AND tick = ? AND writer = ?"
 _RECORD = "INSERT OR REPLACE INTO no_data VALUES (?, ?, ?, ?, ?)"
@@ -30,6 +34,9 @@ DELETE FROM no_data WHERE name = ?1 AND schedule = ?2 AND tick < (
     SELECT tick FROM no_data WHERE name = ?1 AND schedule = ?2
     ORDER BY tick DESC LIMIT 1 OFFSET {MAX_PARTITIONS}
 )
+"""
+_WITHOUT_DATA = f"""
+SELECT idx FROM task_run WHERE run = ? AND state = 'SKIPPED' AND reason GLOB '{NO_DATA}*'
 """
 _HAS_WRITTEN = "SELECT 1 FROM dataset_left WHERE run = ? AND idx = ? AND name = ?"
 
@@ -49,12 +56,23 @@ def record_no_data(
         levels = [own._replace(idx=index), *parents]
         for name in ordering.usages[index].writes if index in ordering.usages else ():
             key = name, *date, path_of(levels)
-            is_empty_map = index in graph.maps and not db.one(_HAS_WRITTEN, (run, index, name))
-            if state == TaskState.SKIPPED or is_empty_map:
+            if state == TaskState.SKIPPED or _has_left_empty(db, levels[0], name):
                 db.execute(_RECORD, (*key, levels[-1].graph.task(levels[-1].idx).name))
                 db.execute(_TRIM, key[:2])
             else:
                 db.execute(_FORGET, key)
+
+
+def _has_left_empty(db: Database, writer: Level, name: str) -> bool:
+    """Returns True for a `map` without elements, and if `allow_empty` has left out a partition."""
+    run, index, graph, _ = writer
+    if index in graph.maps:
+        return not db.one(_HAS_WRITTEN, (run, index, name))
+    if not write_in_full(graph.task(index).writes[name]).allow_empty:
+        return False
+    selectors = read_selectors(db, run, index, name)
+    present = read_content_ids(db, latest_key(db, name, line_of(db, run)), selectors)
+    return bool(select(selectors, present)[1])
 
 
 def _may_write(graph: Graph, index: int, state: TaskState) -> bool:
@@ -62,6 +80,15 @@ def _may_write(graph: Graph, index: int, state: TaskState) -> bool:
     if index in graph.starts:
         return state == TaskState.SKIPPED or index in graph.maps
     return bool(graph.task(index).writes and partition_templates(graph.task(index)))
+
+
+def withdraw_after_no_data(tx: RunTransaction, at: int, run: str, graph: Graph, index: int) -> None:
+    """Call it when the rules skip a task. If a task before it had no data, a first run of the date
+    would write nothing here, so its earlier writes go."""
+    if (graph.task(index).writes or index in graph.starts) and tx.version >= DATES_VERSION:
+        without_data = (each for (each,) in tx.db.query(_WITHOUT_DATA, (run,)))
+        if any(graph.ancestors[index] >> each & 1 for each in without_data):
+            withdraw_writes(tx, at, run, graph, index, own=True)
 
 
 def link_skipped_reader(tx: RunTransaction, run: str, graph: Graph, index: int) -> bool:
