@@ -15,13 +15,15 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from grampus.api.reruns.outdated_plan import Wanted, complete_dates, find_dates, order_dates
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Schedule, Shell, Task, Wait, Workflow
+from grampus.ledger.backfills.repair_commands import Scope
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.date_states.report import read_report
+from grampus.ledger.date_states.states import read_states
 from grampus.ledger.ledger import Ledger
+from grampus.ledger.repairs.plan import plan_repair
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
     BeginLeadership,
@@ -107,10 +109,9 @@ def measure_plan(dates: int) -> float:
     queries = run_chain(dates).queries
 
     def plan() -> None:
-        found = find_dates(queries, Wanted("chain", 0, 2**60, dependents=True), ALL_NAMES, {})
-        complete_dates(queries, found, list(found.dates.values()), True, ALL_NAMES)
-        order_dates(found)
-        assert len(found.dates) == dates - 1
+        scope = Scope("chain", dependents=True, pipeline=("chain",), allowed=("chain",))
+        found = plan_repair(queries, read_states(queries, NOW), scope, {})
+        assert (len(found.certain), len(found.ready)) == (dates - 1, 1)
 
     took = seconds(plan, 3)
     print(f"plan for a chain of {dates:,} dates: {took * 1000:.0f} ms")

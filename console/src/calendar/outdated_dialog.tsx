@@ -21,14 +21,15 @@ interface OutdatedProps {
   onClose: () => void
 }
 
-/** Shows the outdated dates with their causes, and reruns or accepts them. */
+/** Shows the unfinished dates with their causes, and repairs them or accepts the outdated ones. */
 export function OutdatedDialog({ schedule, range, onClose }: OutdatedProps) {
-  const [dependents, setDependents] = useState(false)
+  const [dependents, setDependents] = useState(true)
   const [startsNew, setStartsNew] = useState(false)
   const [accepts, setAccepts] = useState(false)
+  const [confirmed, setConfirmed] = useState(false)
   const wanted = { workflow: schedule.name, first: range?.[0], last: range?.[1], dependents }
   const without_run = startsNew && dependents ? "run" : "stop"
-  const backfill = useBackfill({ ...wanted, only: "outdated", without_run }, !accepts)
+  const backfill = useBackfill({ ...wanted, only: "outdated", without_run, confirmed }, !accepts)
   const accepted = usePlan<BackfillPreview>(
     "backfills:accept",
     { ...wanted, dry_run: true },
@@ -42,10 +43,14 @@ export function OutdatedDialog({ schedule, range, onClose }: OutdatedProps) {
   const plan = accepts ? accepted : backfill.preview
   const dates = plan.data?.dates ?? []
   const lacking = plan.data?.without_run.length ?? 0
+  const question = accepts ? null : plan.data?.question
+  const canStart = backfill.canStart && (confirmed || !question)
   return (
     <Dialog title={`Bring ${schedule.name} up to date?`} onClose={onClose}>
       <div className="plan outdated-dates" aria-busy={plan.isPending}>
-        {plan.data && dates.length === 0 && <p>No date is outdated.</p>}
+        {plan.data && dates.length === 0 && (
+          <p>No date is {accepts ? "outdated" : "failed, missing or outdated"}.</p>
+        )}
         {dates.slice(0, MAX_ROWS).map(({ schedule: name, tick, cause }) => (
           <p key={name + tick}>
             <b>{name}</b> {localTime(tick)} <span className="quiet">{cause}</span>
@@ -62,12 +67,14 @@ export function OutdatedDialog({ schedule, range, onClose }: OutdatedProps) {
           set={setStartsNew}
         />
       )}
+      {question && <p role="alert">{question}</p>}
+      {question && <Option label="Repair them anyway" is={confirmed} set={setConfirmed} />}
       <Option label="Don't run anything, just mark them as current" is={accepts} set={setAccepts} />
       {plan.data?.obstacle && <p role="alert">{withoutFlags(plan.data.obstacle)}</p>}
       <ProblemText error={accepts ? (accept.error ?? plan.error) : backfill.error} />
       <DialogButtons
         action={accepts ? "Mark as current" : `Run ${count(dates.length, "date")}`}
-        disabled={accepts ? dates.length === 0 || accept.isPending : !backfill.canStart}
+        disabled={accepts ? dates.length === 0 || accept.isPending : !canStart}
         onAction={accepts ? () => accept.mutate() : backfill.start}
         onClose={onClose}
       />

@@ -12,6 +12,7 @@ import { FilterBar } from "../runs/filter_bar"
 import { type Filters, readFilters, toQuery, toRoute } from "../runs/filters"
 import { LogSearch } from "../runs/log_search"
 import { RunList } from "../runs/run_list"
+import { RepairProgress } from "../schedules/backfills"
 import "./runs.css"
 
 const LIMIT = 100
@@ -32,6 +33,7 @@ export function RunsPage() {
         onChange={(next) => go(toRoute(next), { replace: true })}
         onSearch={onSearch}
       />
+      {filters.backfill && <RepairProgress id={filters.backfill} />}
       {filters.grep ? (
         <LogSearch key={`${searches} ${toRoute(filters)}`} filters={filters} />
       ) : (

@@ -1,7 +1,7 @@
 import { address } from "../api/http"
 import { CALM_MS, LIVE_MS, useRead } from "../api/queries"
 import { workflowOf } from "../api/rights"
-import type { Backfill, BackfillPage } from "../api/types"
+import type { Backfill, BackfillDetails, BackfillPage } from "../api/types"
 import { ActionButton } from "../parts/action_button"
 import { Ago } from "../parts/live"
 import { ProblemText } from "../parts/problem_text"
@@ -10,6 +10,7 @@ import { count } from "../parts/text"
 import { backfillRunsPath, href } from "../routes/hash"
 import { State } from "../states/mark"
 import { word } from "../states/states"
+import { localTime } from "../workflow/facts"
 import "./backfills.css"
 
 const LIMIT = 20
@@ -34,6 +35,31 @@ export function Backfills() {
           <code>grampus backfill list</code> shows older ones.
         </p>
       )}
+    </section>
+  )
+}
+
+/** The plan and progress of a repair as one list. Nothing for other backfills. */
+export function RepairProgress({ id }: { id: string }) {
+  const { data } = useRead<BackfillDetails>(address(["backfills", id]), {
+    every: (repair) => (repair?.state === "RUNNING" ? LIVE_MS : CALM_MS),
+  })
+  if (data?.only !== "outdated") return null
+  return (
+    <section className="backfills repair-progress" aria-label="Repair">
+      <ul>
+        <Row backfill={data} />
+      </ul>
+      <ol className="repair-dates">
+        {data.dates.map(({ schedule, tick, state, cause }) => (
+          <li key={schedule + tick}>
+            <State state={state} />
+            <span>
+              <b>{schedule}</b> {localTime(tick)} <span className="quiet">{cause}</span>
+            </span>
+          </li>
+        ))}
+      </ol>
     </section>
   )
 }
@@ -64,7 +90,7 @@ function Row({ backfill }: { backfill: Backfill }) {
           {day(first)} to {day(last)}
         </p>
         <p className="quiet">
-          version {backfill.version}
+          {backfill.only === "outdated" ? "repair" : `version ${backfill.version}`}
           {backfill.reverse && ", newest first"}
         </p>
       </div>

@@ -368,6 +368,10 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _schedule("postpone", "`postpone`", lambda each: each.postpone, 15),
     _schedule("not_on=weekday", "weekdays in `not_on`", has_free_weekdays, 15),
     Feature(11, "Score.version_column", "`version_column`", _names_version),
+    *(
+        Feature(15, field, "`repair`", lambda w: w.repair is not None)
+        for field in ("Workflow.repair", "AutoRepair.within", "AutoRepair.max_parallel")
+    ),
     Feature(15, "Service.exposed", "`exposed`", lambda w: bool(w.service and w.service.exposed)),
     _task("slots=0", "tasks that wait for another DAG", _waits_for_dag, 10),
     *(Feature(11, f"Airflow.{name}", "assets", _has_assets) for name in ("inlets", "outlets")),

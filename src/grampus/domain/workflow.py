@@ -14,10 +14,10 @@ type.
 
 from __future__ import annotations
 
-from typing import Any, Literal, TypeVar
+from typing import Annotated, Any, Literal, TypeVar
 
 import msgspec
-from msgspec import Struct, field, structs
+from msgspec import Meta, Struct, field, structs
 from msgspec.structs import replace
 
 from grampus.domain.scalars.duration import UNITS
@@ -744,6 +744,14 @@ class Deadline(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     tz: str | None = None
 
 
+class AutoRepair(Struct, frozen=True, forbid_unknown_fields=True):
+    """The limits within which a workflow's unfinished dates run again by themselves."""
+
+    #: How old a tick may be, in ms.
+    within: Annotated[int, Meta(ge=1, le=2**53)] = 30 * 86_400_000
+    max_parallel: Annotated[int, Meta(ge=1, le=100)] = 1
+
+
 class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """The complete declaration. The ledger gives it a new version when its content changes."""
 
@@ -794,6 +802,8 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     why_unshared: str = ""
     #: Loaders and the API set it to 3. With 0, it was published under the earlier data rules.
     data_rules: Literal[0, 3] = 0
+    #: None leaves its repairs to people.
+    repair: AutoRepair | None = None
 
     def content(self) -> bytes:
         """Returns the canonical bytes, which `read_workflow` reads. Fields and the names of

@@ -14,6 +14,7 @@ from grampus.ledger.alerts.commands import AfterAlert, AlertCommand
 from grampus.ledger.approvals.commands import AnswerTask
 from grampus.ledger.assets.commands import AssetCommand
 from grampus.ledger.backfills.commands import BackfillCommand
+from grampus.ledger.backfills.repair_commands import RepairCommand
 from grampus.ledger.bookings.commands import BookingCommand
 from grampus.ledger.bucket.commands import BucketCommand
 from grampus.ledger.calls.commands import AddCalls, EndTimers, ParkDriver
@@ -88,6 +89,7 @@ AnyCommand = (
     | LinkCommand
     | AcceptTicks
     | RepairOutdated
+    | RepairCommand
     | LoginCommand
     | ModelCommand
     | NoteCommand

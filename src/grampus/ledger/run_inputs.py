@@ -7,6 +7,7 @@ from functools import wraps
 from typing import Any
 
 from grampus.ledger.backfills.commands import FireBackfill
+from grampus.ledger.backfills.repair_commands import FireRepair
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import (
@@ -23,7 +24,9 @@ from grampus.ledger.runs.graph import Graph
 from grampus.ledger.subject import Wrap, after, on_events
 
 #: Commands that start a round of the run that they name. `FireEvent` belongs to a later subject.
-STARTING = (SubmitRun, SubmitTrial, SubmitPart, FireTick, RetryRun, FireBackfill, FireFollower)
+STARTING = (
+    SubmitRun, SubmitTrial, SubmitPart, FireTick, RetryRun, FireBackfill, FireRepair, FireFollower,
+)  # fmt: skip
 
 Step = Callable[[RunTransaction, str], None]
 

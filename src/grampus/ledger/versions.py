@@ -25,7 +25,6 @@ from grampus.ledger.alerts import handlers as alerts
 from grampus.ledger.approvals import handlers as approvals
 from grampus.ledger.assets.handlers import ASSETS, ASSETS_OF_TAKEOVER
 from grampus.ledger.backfills import handlers as backfills
-from grampus.ledger.backfills.observe import SUCCEEDED_TICKS
 from grampus.ledger.bookings import handlers as bookings
 from grampus.ledger.bucket import handlers as bucket
 from grampus.ledger.calls import handlers as calls
@@ -36,7 +35,7 @@ from grampus.ledger.datasets.partition_handlers import PARTITIONED_VERSIONS
 from grampus.ledger.datasets.trial_guard import TRIAL_GUARD, TRIAL_GUARD_OF_DEPENDENTS
 from grampus.ledger.datasets.turns import TURNS
 from grampus.ledger.datasets.undo import UNDO
-from grampus.ledger.date_states.observe import OPEN_DATES
+from grampus.ledger.date_states.observe import OPEN_DATES, SUCCEEDED_TICKS
 from grampus.ledger.dates.handlers import DATES, RENAMES
 from grampus.ledger.deadlines import handlers as deadlines
 from grampus.ledger.dependents.handlers import DEPENDENTS, OUTDATED
@@ -65,6 +64,7 @@ from grampus.ledger.pauses.handlers import CLEARED_ENDS, PAUSES
 from grampus.ledger.pools import handlers as pools
 from grampus.ledger.publishing import handlers as publishing
 from grampus.ledger.quotas import handlers as quotas
+from grampus.ledger.repairs.handlers import REPAIR_WINDOWS, REPAIRS
 from grampus.ledger.reservations import handlers as reservations
 from grampus.ledger.restores.handlers import RESTORES
 from grampus.ledger.restores.users import HELD_USERS
@@ -88,7 +88,7 @@ SUBJECTS: tuple[Subject, ...] = (
     bookings.BOOKINGS,
     calls.CALLS,
     services.SERVICES, services.UPDATES, services.EXPOSURE,
-    backfills.BACKFILLS, OUTDATED,
+    backfills.BACKFILLS, OUTDATED, REPAIRS,
     following.FOLLOWING,
     notes.NOTES, run_notes.OF_RUNS,
     run_models.OF_RUNS,
@@ -134,7 +134,7 @@ SUBJECTS: tuple[Subject, ...] = (
     airflow.AIRFLOW, LINKS, PERIOD_LINKS,
     experiments.EXPERIMENTS,
     elastic.LEAVING,
-    RENAMES, windows.TICK_WINDOWS, windows.FIRED_DATES,
+    RENAMES, windows.TICK_WINDOWS, windows.FIRED_DATES, REPAIR_WINDOWS,
     publishing.PUBLISHING,
     publishing.TRIAL_CALLEES, HOLDOUTS, EXPORTS,
     deployments.DEPLOYMENTS,

@@ -63,6 +63,7 @@ class Backfills:
         dependents: bool = False,
         look_ahead: bool = False,
         id: str | None = None,
+        confirmed: bool = False,
     ) -> Backfill:
         """Starts a backfill, and returns it.
 
@@ -73,9 +74,9 @@ class Backfills:
             `first` is required, except for outdated ticks.
         `params`: values by name, the same for each run.
         `only`: "missing" skips ticks that succeeded or have an active run, "failed" selects ticks
-            whose runs failed, and "all" selects every tick. "outdated" repairs the ticks that used
-            something which has run again since, after their outdated inputs. It raises Refused if
-            there are none, so check with `preview` first, or if they are being repaired already.
+            whose runs failed, and "all" selects every tick. "outdated" starts a repair: the server
+            runs each failed, missing or outdated date once its inputs are done, until none is left.
+            It raises Refused if there are none, so check with `preview` first.
         `max_parallel`: how many runs can be active at once.
         `max_failed`: pauses the backfill after this many failures.
         `version`: the workflow version to run. Default: the newest.
@@ -85,10 +86,11 @@ class Backfills:
         `from_failure`: repairs the runs that didn't succeed, without selecting any other tasks.
         `without_run`: in a repair, whether a tick that has no run raises Refused, is skipped, or
             runs every task. Followers without a run start only with "run".
-        `dependents`: in a repair, also reruns whatever depends on these ticks.
-        `look_ahead`: with "outdated", also queues the ticks that read partitions which the repair
-            may change. Each runs after its inputs, if it is outdated by then.
+        `dependents`: also reruns whatever depends on these ticks.
+        `look_ahead`: has no effect.
         `id`: "bf-" and 12 characters from a-z and 2-7. A call with the same ID starts nothing new.
+        `confirmed`: lets a repair run older dates on a dataset that runs add to. Without it, such a
+            repair raises Refused with the `question` of its preview.
         """
         body = _body(workflow, first, last, params, only, version, reverse) | {
             "max_parallel": max_parallel,
@@ -97,6 +99,7 @@ class Backfills:
             "id": id or BACKFILL_PREFIX + run_id(os.urandom(8)),
         }
         body |= _repair_fields(tasks, from_failure, without_run, dependents, look_ahead)
+        body |= {"confirmed": True} if confirmed else {}
         started = self._api.post("/backfills", _Started, body, work=_work(body))
         for text in started.warnings:
             warnings.warn(text, stacklevel=2)
@@ -121,8 +124,7 @@ class Backfills:
     ) -> BackfillPreview:
         """Returns how many runs `start` would make, and starts none.
 
-        `since`: the ID of the first backfill, if you repeat a repair of outdated ticks. Stop
-            repeating once the result has a `circle`.
+        `since`: has no effect.
         """
         body = _body(workflow, first, last, params, only, version, reverse)
         body |= _repair_fields(tasks, from_failure, without_run, dependents, look_ahead)

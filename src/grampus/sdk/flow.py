@@ -47,6 +47,7 @@ from grampus.sdk.tracing.param_types import (
 )
 from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.refs import Item, TraceError
+from grampus.sdk.tracing.repair_field import project_repair
 from grampus.sdk.tracing.schedule_fields import Schedules, read_named_schedules, read_schedules
 from grampus.sdk.tracing.strictness import is_strict
 from grampus.sdk.tracing.target import HasTarget, Target
@@ -383,6 +384,9 @@ class WorkflowFunction(HasTarget):
                 for task in trace.tasks
             ]
         why_unshared = self._share_processes(trace)
+        settings = trace.reader.read_fields(head, "", HEAD)
+        if timing.schedule or timing.schedules:
+            settings.setdefault("repair", project_repair(self.source.parent))
         workflow = Workflow(
             name=self.name,
             tasks=tuple(trace.tasks),
@@ -400,7 +404,7 @@ class WorkflowFunction(HasTarget):
             ),
             why_unshared=why_unshared,
             warnings=within_limits(trace.run_warnings),
-            **trace.reader.read_fields(head, "", HEAD),
+            **settings,
         )
         if head["overlap"] or workflow.max_active_runs:
             from grampus.sdk.tracing.overlap_warnings import in_python, warn_about_overlap
@@ -513,6 +517,7 @@ def workflow(
     tags: Sequence[str] | str | None = None,
     owners: Sequence[str] | str | None = None,
     renamed_from: str | None = None,
+    repair: Literal["auto", "manual"] | Mapping[str, Any] | None = None,
     dynamic: bool = False,
     tasks: Sequence[Callable[..., Any]] | None = None,
     group: str | None = None,
@@ -558,6 +563,8 @@ def workflow(
         and route by owner as you do by tag. Being an owner grants no permissions.
     `renamed_from`: the workflow's old name. Publishing moves that workflow's dates to this one, and
         removes it.
+    `repair`: "auto" lets failed, missing and outdated dates run again by themselves. To set its
+        limits, pass {"within": "30d", "max_parallel": 1}. Default: the project's, or "manual".
     `dynamic`: runs the function as plain Python in each run, so it can use `if`, loops and `try` on
         real results. Each call of a task is durable. Default: False.
     `tasks`: in a dynamic workflow, the tasks that its code doesn't name, such as those that it

@@ -53,10 +53,16 @@ def project_of(folder: Path) -> Path | None:
 
 def reuses_processes(folder: Path) -> bool:
     """Returns True if the project around `folder` has `reuse: run`."""
+    return project_field(folder, "reuse") == "run"
+
+
+def project_field(folder: Path, field: str) -> object:
+    """Returns a field of the project around `folder`, unchecked and with text for scalars."""
     try:
-        return (root := project_of(folder)) is not None and listed_in(root, "reuse") == ["run"]
+        root = project_of(folder)
+        return root and _fields((root / PROJECT_FILE).read_bytes()).get(field)
     except OSError:
-        return False
+        return None
 
 
 def listed_in(root: Path, field: str) -> list[str]:

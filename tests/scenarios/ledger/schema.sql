@@ -870,6 +870,20 @@ CREATE TABLE quota (
     pattern TEXT PRIMARY KEY, slots INTEGER, gpus INTEGER, priority INTEGER
 ) WITHOUT ROWID;
 
+CREATE TABLE repair (
+    id TEXT PRIMARY KEY REFERENCES backfill (id) ON DELETE CASCADE, scope BLOB NOT NULL,
+    is_open INTEGER NOT NULL
+) STRICT;
+
+CREATE TABLE repair_date (
+    repair TEXT NOT NULL REFERENCES backfill (id) ON DELETE CASCADE, schedule TEXT NOT NULL,
+    tick INTEGER NOT NULL, run TEXT NOT NULL, state TEXT NOT NULL, runs INTEGER NOT NULL,
+    was TEXT NOT NULL, reason TEXT NOT NULL, at INTEGER NOT NULL,
+    PRIMARY KEY (repair, schedule, tick)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX repair_date_by_date ON repair_date (schedule, tick);
+CREATE INDEX repair_date_by_run ON repair_date (run);
+
 CREATE TABLE replaced_version (
     name TEXT NOT NULL, line TEXT NOT NULL, version INTEGER NOT NULL, schedule TEXT NOT NULL,
     via TEXT NOT NULL,

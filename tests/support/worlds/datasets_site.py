@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from grampus.api.reruns.outdated_plan import Wanted, find_dates
-from grampus.domain.access.visible import ALL_NAMES
+from grampus.api.reruns.repair_plan import propose_repair
 from grampus.domain.datasets.options import DatasetUse
 from grampus.domain.datasets.versions import Change, Content, pack_hashes
 from grampus.domain.flow.elements import FIRST_ELEMENT
@@ -13,6 +12,7 @@ from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ids import BACKFILL_PREFIX, content_hash
 from grampus.ledger.backfills.commands import FireBackfill, StartBackfill
+from grampus.ledger.backfills.repair_commands import Scope
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.datasets.commands import (
     ExpireEarly,
@@ -49,6 +49,7 @@ from grampus.scheduler.core.inputs import WorkerConnected
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.state_loader import StateLoader
 from grampus.scheduler.workers.given_datasets import read_datasets
+from tests.support.worlds.dates_world import ADMIN, by_date
 from tests.support.worlds.world import World
 
 WRITES_SHOP = {"shop": [DatasetUse("writes", "shop", "data")]}
@@ -151,8 +152,9 @@ class Site(World):
 
     def repair_tasks(self, workflow):
         """Returns the tasks from which `--only outdated` reruns each date."""
-        plan = find_dates(self.queries(), Wanted(workflow, 0, 2**62, False), ALL_NAMES, {})
-        return {each.tick: ",".join(sorted(each.tasks)) for each in plan.dates.values()}
+        view = self.queries().workflow(workflow)
+        plan = propose_repair(self.queries(), view, Scope(workflow), ADMIN, self.now)
+        return {tick: ",".join(x.tasks) for (_, tick), x in by_date(plan.answer.dates).items()}
 
     def backfill(self, workflow, dates):
         """Starts consecutive dates all at once, and returns their runs."""

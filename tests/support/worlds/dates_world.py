@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections import Counter
+from datetime import datetime
 from itertools import count
 from types import SimpleNamespace
 
 import msgspec
 
-from grampus.api.reruns import dependent_backfills, outdated_backfills
+from grampus.api.reruns import dependent_backfills
+from grampus.api.reruns.acceptance import plan_acceptance
 from grampus.api.reruns.dependents import Repaired, find_dependents
 from grampus.api.reruns.done_elsewhere import plan_done_elsewhere
-from grampus.api.reruns.outdated_plan import Wanted, plan_acceptance, plan_outdated
+from grampus.api.reruns.repair_plan import propose_repair
 from grampus.api.rights.rights import Rights
-from grampus.api.schemas.runs.backfills import AcceptRequest, BackfillRequest
+from grampus.api.schemas.runs.backfills import AcceptRequest
 from grampus.domain.access.caller import node_caller
 from grampus.domain.access.roles import Role
 from grampus.domain.access.visible import ALL_NAMES
@@ -22,6 +23,7 @@ from grampus.domain.definition.origin import Checkout
 from grampus.domain.required_version import required_apply_version
 from grampus.ledger.backfills.commands import StartRepair
 from grampus.ledger.backfills.queries import list_backfills
+from grampus.ledger.backfills.repair_commands import NO_END, BeginRepair, Scope
 from grampus.ledger.deployments.commands import Deployment, Outcome, deploy_commands
 from grampus.ledger.deployments.history import read_earlier
 from grampus.ledger.links.queries import count_outdated, read_outdated
@@ -36,11 +38,16 @@ def tick(text):
     return ms(f"2026-{text}")
 
 
+def by_date(answers):
+    return {
+        (x.schedule, round(datetime.fromisoformat(x.tick).timestamp() * 1000)): x for x in answers
+    }
+
+
 class Dates(Waiting):
     def __init__(self, patch):
         super().__init__()
-        for module in (dependent_backfills, outdated_backfills):
-            patch.setattr(module, "author_name", lambda: "ann")
+        patch.setattr(dependent_backfills, "author_name", lambda: "ann")
         numbers = count(1)
 
         async def query(function, *arguments):
@@ -83,24 +90,26 @@ class Dates(Waiting):
         assert count_outdated(self.queries()) == Counter(schedule for schedule, _ in dates)
         return dates
 
-    def plan(self, name, dependents=False, first=0, last=2**60):
-        wanted = Wanted(name, first, last, dependents)
-        return asyncio.run(plan_outdated(self.backend, wanted, ALL_NAMES)), wanted
+    def plan(self, name, dependents=False, first=-NO_END, last=NO_END, rights=ADMIN, **scope):
+        view = self.queries().workflow(name.partition("/")[0])
+        scope = Scope(name, first, last, dependents, **scope)
+        return propose_repair(self.queries(), view, scope, rights, self.now)
 
-    def update(self, name, dependents=False, without_run="stop", **body):
-        """Starts the repair of outdated dates, and returns the ID of its backfill if it has any."""
-        plan, wanted = self.plan(name, dependents)
-        if without_run != "run":
-            plan.drop_new()
-        if not plan.dates:
+    def planned(self, *scope, **more):
+        return by_date(self.plan(*scope, **more).answer.dates)
+
+    def update(self, name, dependents=False, without_run="stop", rights=ADMIN, **limits):
+        """Starts a repair, and returns its ID if it has anything to do."""
+        asks = without_run == "run"
+        scope, ticks, _ = self.plan(name, dependents, rights=rights, asks_followers=asks)
+        if not ticks:
             return None
-        request = BackfillRequest(workflow=name, without_run=without_run, **body)
-        id = f"bf-{self.ledger.applied_index}"
-        return self.do(outdated_backfills.make_repair(self.backend, plan, wanted, request, id))[0]
+        head = self.now, f"bf-{self.ledger.applied_index}", scope, "ann"
+        return self.do(BeginRepair(*head, ticks[0], ticks[-1], len(ticks), **limits))[0]
 
     def acceptance(self, name, dependents=False):
-        wanted = Wanted(name, 0, 2**60, dependents)
-        return plan_acceptance(self.queries(), wanted, ALL_NAMES, self.now).commands
+        scope = Scope(name, dependents=dependents)
+        return plan_acceptance(self.queries(), scope, ALL_NAMES, self.now).commands
 
     def accept(self, name, first, last):
         """Marks dates as done elsewhere, and returns the plan."""

@@ -1,19 +1,14 @@
-"""A `TableSite` whose leader runs backfills, and whose workflows compute their own partitions."""
+"""A `TableSite` whose leader runs repairs, and whose workflows compute their own partitions."""
 
 from __future__ import annotations
 
-import asyncio
-from itertools import count
-from types import SimpleNamespace
-
-from grampus.api.reruns import outdated_backfills
-from grampus.api.reruns.outdated_plan import Wanted, plan_outdated
-from grampus.api.schemas.runs.backfills import BackfillRequest
-from grampus.domain.access.visible import ALL_NAMES
+from grampus.api.reruns.repair_plan import propose_repair
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Task, Wait
-from grampus.ledger.backfills.queries import list_backfills, running_backfills
-from grampus.scheduler.starts.backfill_planner import BackfillPlanner
+from grampus.ledger.backfills.queries import list_backfills
+from grampus.ledger.backfills.repair_commands import NO_END, BeginRepair, Scope
+from grampus.scheduler.starts.repair_planner import RepairPlanner
+from tests.support.worlds.dates_world import ADMIN
 from tests.support.worlds.table_site import TableSite, reads, writes
 
 
@@ -22,21 +17,10 @@ def part(name, day):
 
 
 class RepairSite(TableSite):
-    def __init__(self, patch, compute):
+    def __init__(self, compute):
         """`compute` gets a workflow, a day and the values that it has read. None fails the task."""
         super().__init__()
-        patch.setattr(outdated_backfills, "author_name", lambda: "ann")
-        self.compute, self.read, self.ran, self.rounds = compute, {}, [], []
-        numbers = count(1)
-
-        async def query(function, *arguments):
-            return function(self.queries(), *arguments)
-
-        self.backend = SimpleNamespace(
-            reads=SimpleNamespace(query=query),
-            clock=SimpleNamespace(now=lambda: self.now),
-            entropy=lambda size: next(numbers).to_bytes(size, "little"),
-        )
+        self.compute, self.read, self.ran = compute, {}, []
 
     def add(self, name, *inputs, waits_for=None):
         """Each input is a workflow, and how many days before its own a date reads of it."""
@@ -59,10 +43,9 @@ class RepairSite(TableSite):
         entries = None
         while entries != len(self.log):
             entries = len(self.log)
-            for id in running_backfills(self.queries()):
-                head = self.queries(), self.now, self.scheduler.epoch, id
-                if commands := BackfillPlanner().next_commands(*head):
-                    self.do(*commands)
+            head = self.queries(), self.now, self.scheduler.epoch
+            if commands := RepairPlanner().next_commands(*head):
+                self.do(*commands)
             self.lead()
             if self.attempts:
                 self._attempt(next(reversed(self.attempts)))
@@ -81,23 +64,13 @@ class RepairSite(TableSite):
         else:
             self.succeed(key, {part(*date): str(value)})
 
-    def repair(self, name, first=0, last=2**60, dependents=True, max_parallel=1):
-        """Repeats as `--only outdated --wait` does. Returns the circle, if there is one."""
-        wanted, self.ran, self.rounds = Wanted(name, first, last, dependents), [], []
-        request = BackfillRequest(workflow=name, max_parallel=max_parallel)
-        while len(self.rounds) < 30:
-            options = {"looks_ahead": True, "since": next(iter(self.rounds), None)}
-            plan = asyncio.run(plan_outdated(self.backend, wanted, ALL_NAMES, **options))
-            if plan.circle or not plan.dates:
-                return plan.circle
-            self.rounds.append(id := f"bf-{len(self.log)}")
-            self.do(outdated_backfills.make_repair(self.backend, plan, wanted, request, id))
-            self.finish()
-            if {each.state for each in self.backfills()} != {"SUCCEEDED"}:
-                return []
-        raise AssertionError("the repair never ends")
-
-    def backfills(self):
-        """Returns those of the last round."""
-        found = list_backfills(self.queries(), 99)
-        return [each for each in found if self.rounds[-1] in (each.id, each.cause)]
+    def repair(self, name, first=-NO_END, last=NO_END, dependents=True, max_parallel=1):
+        """Returns the repair once the leader has nothing more to do."""
+        view, scope = self.queries().workflow(name), Scope(name, first, last, dependents)
+        scope = propose_repair(self.queries(), view, scope, ADMIN, self.now).scope
+        self.ran = []
+        self.do(
+            BeginRepair(self.now, f"bf-{len(self.log)}", scope, "ann", max_parallel=max_parallel)
+        )
+        self.finish()
+        return list_backfills(self.queries(), 1)[0]

@@ -18,6 +18,7 @@ from grampus.ledger.runs.queries.work.open_work import open_work, read_work
 from grampus.ledger.runs.queries.work.waits import waits_for_workflows
 from grampus.scheduler.starts.backfill_planner import BackfillPlanner
 from grampus.scheduler.starts.link_driver import next_commands as link_commands
+from grampus.scheduler.starts.repair_planner import RepairPlanner
 from grampus.scheduler.work.awaited_waits import look_at_workflows
 from grampus.scheduler.work.start_work import with_sub_run_windows
 from grampus.server.api_backend.explain import read_advice
@@ -60,6 +61,7 @@ class Waiting(Flows):
             for id in running_backfills(self.queries()):
                 planner = BackfillPlanner()
                 commands += planner.next_commands(self.queries(), self.now, self.epoch, id)
+            commands += RepairPlanner().next_commands(self.queries(), self.now, self.epoch)
             if all(isinstance(answer, Refusal) for answer in self._ask(*commands)):
                 return
             self.turn()

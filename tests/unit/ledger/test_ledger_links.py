@@ -7,7 +7,6 @@ import pytest
 from grampus.api.definitions.partial_waits import describe_partial_waits
 from grampus.api.reruns.dependents import dependents_of_run
 from grampus.api.reruns.former_ticks import describe_former_ticks
-from grampus.api.reruns.outdated_backfills import check_plan
 from grampus.api.routes.runs.runs import _read_run
 from grampus.domain.access.roles import Grant, Role
 from grampus.domain.access.visible import ALL_NAMES, Visible
@@ -29,7 +28,7 @@ from grampus.ledger.links.queries import (
 from grampus.ledger.runs.commands import DeleteRun, DeleteWorkflow, RetryRun, SubmitRun
 from grampus.ledger.runs.flow_commands import SetTask
 from tests.support.worlds import deadline_world
-from tests.support.worlds.dates_world import Dates, tick
+from tests.support.worlds.dates_world import Dates, by_date, tick
 from tests.support.worlds.waiting_world import at, waiting
 from tests.unit.ledger.test_ledger_airflow import task as operator
 from tests.unit.ledger.test_ledger_repairs import operator_of
@@ -120,8 +119,8 @@ def test_a_repair_with_dependents_includes_its_own_later_dates_once(balance, las
 def test_followers_without_a_run_start_only_on_request(balance, through):
     if through == "update":
         balance.run("balance", DAYS[0])
-        plan, _ = balance.plan("balance", dependents=True)
-        assert [(each.schedule, each.tick) for each in plan.drop_new()] == [*dates("mail", 2)]
+        left_out = balance.plan("balance", dependents=True).answer.without_run
+        assert by_date(left_out).keys() == dates("mail", 2)
         balance.update("balance", dependents=True, without_run="run")
     else:
         balance.repair("balance", DAYS[1], dependents=True, without_run="run")
@@ -152,7 +151,7 @@ def test_a_failed_repair_leaves_the_later_dates_outdated_until_it_is_retried(bal
     balance.finish()
     assert sorted(ran(balance)) == [("balance", 3), ("balance", 4), ("mail", 3)]
     assert balance.outdated() == dates("balance", 4, 5) | dates("mail", 4, 5)
-    assert balance.backfill_states() == {"balance": "FAILED", "mail": "FAILED"}
+    assert balance.backfill_states() == {"balance": "FAILED"}
     del balance.on_attempt
     backfills = list_backfills(balance.queries(), 9)
     balance.propose(*(SteerBackfill(balance.now, each.id, "retry", "ann") for each in backfills))
@@ -167,7 +166,8 @@ def test_an_input_that_changes_during_a_repair_is_noticed(balance):
     balance.update("balance")
     balance.end_run(balance.run_for("balance", DAYS[3]))
     balance.finish()
-    assert dates("balance", 5) <= balance.outdated()
+    assert ran(balance).count(("balance", 5)) == 2
+    assert not dates("balance", 5) & balance.outdated()
 
 
 def test_a_date_that_became_current_meanwhile_is_not_run_again(balance):
@@ -279,8 +279,8 @@ def test_the_wait_of_a_sub_run_outdates_its_parent(world):
     world.add("outer", at(2), Task("etl", StartWorkflow("inner")))
     for name in ("load", "outer", "load"):
         world.run(name, DAYS[0])
-    (planned,) = world.plan("outer")[0].dates.values()
-    assert planned.tasks == {"etl/ready"}
+    (planned,) = world.planned("outer").values()
+    assert planned.tasks == ["etl/ready"]
     world.executed.clear()
     world.update("outer")
     world.finish()
@@ -466,13 +466,12 @@ def test_a_deleted_workflow_has_no_outdated_dates(balance):
 def test_a_plan_beyond_your_role_is_refused_and_reveals_nothing(balance):
     balance.run("balance", DAYS[2])
     for name, dependents in (("mail", False), ("balance", True)):
-        plan, wanted = balance.plan(name, dependents)
         with pytest.raises(Forbidden) as refusal:
-            check_plan(plan, operator_of(name), wanted)
+            balance.plan(name, dependents, rights=operator_of(name))
         assert not {"mail", "balance"} & set(str(refusal.value).split())
         with pytest.raises(Forbidden, match="operator"):
-            check_plan(plan, operator_of(name, Grant(Role.VIEWER, "*")), wanted)
-        assert check_plan(plan, operator_of("*"), wanted) is None
+            balance.plan(name, dependents, rights=operator_of(name, Grant(Role.VIEWER, "*")))
+        assert balance.planned(name, dependents, rights=operator_of("*"))
 
 
 @pytest.mark.parametrize("hour", [1, 3])
@@ -631,26 +630,22 @@ def test_a_backfilled_follower_does_not_rerun_by_itself(world, order_only, state
     assert world.outdated() == (set() if order_only else dates("mail", 1))
 
 
-def test_a_repair_that_has_passed_a_date_does_not_stand_for_a_new_one(balance):
+def test_a_repair_goes_back_to_a_date_that_it_has_passed(balance):
     balance.run("balance", DAYS[1])
     backfill = balance.update("balance")
     balance.finish(most=1)
     balance.end_run(balance.run_for("balance", DAYS[1]))
-    with pytest.raises(AssertionError, match=f"{backfill} is still rerunning balance"):
-        balance.update("balance")
+    assert balance.update("balance") == backfill
     balance.finish()
-    assert count_outdated_by(balance.queries(), backfill, Visible(("balance",))) == 3
+    assert balance.outdated() == dates("mail", 3, 4, 5)
 
 
-@pytest.mark.parametrize(("name", "state"), [("report", "FAILED"), ("balance", "RUNNING")])
-def test_the_first_backfill_does_not_wait_for_one_that_has_given_up(balance, name, state):
-    balance.add("report", at(2), *waiting("balance"))
-    balance.run("report", DAYS[4])
+def test_a_repair_pauses_after_too_many_failures(balance):
     balance.run("balance", DAYS[0])
     balance.on_attempt = lambda *_: False
-    balance.update(name, dependents=True, max_failed=1)
+    balance.update("balance", dependents=True, max_failed=1)
     balance.finish()
-    assert balance.backfill_states().items() >= {("balance", "PAUSED"), ("report", state)}
+    assert balance.backfill_states() == {"balance": "PAUSED"}
 
 
 def test_a_follower_is_not_repaired_from_half_repaired_data(balance):
@@ -658,7 +653,8 @@ def test_a_follower_is_not_repaired_from_half_repaired_data(balance):
     balance.repair("balance", DAYS[4])
     balance.update("mail")
     assert (len(balance.attempts), balance.backfill_states()["mail"]) == (1, "RUNNING")
-    balance.fail(balance.of("balance")[-1].id)
+    for _ in range(2):  # The repair tries its failed input once more.
+        balance.fail(balance.of("balance")[-1].id)
     assert (balance.outdated(), balance.backfill_states()["mail"]) == (dates("mail", 5), "FAILED")
 
 
@@ -749,11 +745,12 @@ def test_a_wait_for_all_ticks_needs_those_that_were_planned_at_the_time(world, c
 
 def test_a_range_limits_the_dates_but_not_their_inputs_and_dependents(balance):
     def planned(name, day, dependents=False):
-        return set(balance.plan(name, dependents, *[tick(DAYS[day - 1])] * 2)[0].dates)
+        return set(balance.planned(name, dependents, *[tick(DAYS[day - 1])] * 2))
 
     balance.run("balance", DAYS[2])
     assert planned("mail", 4) == dates("balance", 4) | dates("mail", 4)
-    assert planned("balance", 2, dependents=True) == planned("balance", 3) == set()
+    assert planned("balance", 3) == set()
+    assert planned("balance", 5, dependents=True) == dates("balance", 4, 5) | dates("mail", 5)
     assert planned("balance", 3, dependents=True) == balance.outdated()
     assert planned("balance", 4, dependents=True) == balance.outdated() - dates("mail", 3)
 
@@ -763,16 +760,15 @@ def test_the_plan_lists_indirect_followers_and_periods_without_a_run(balance):
     balance.add("daily", following("balance", per="day"))
     balance.add("copy", following("daily"))
     balance.add("monthly", following("balance", per="month"))
-    new = balance.plan("balance", dependents=True)[0].drop_new()
-    assert [(each.schedule, each.tick) for each in new] == [
-        (name, tick("11-05 00:00")) for name in ("copy", "daily")
-    ]
+    new = balance.plan("balance", dependents=True).answer.without_run
+    assert list(by_date(new)) == [(name, tick("11-05 00:00")) for name in ("copy", "daily")]
 
 
 def test_a_retry_leaves_out_the_dates_that_were_accepted_meanwhile(balance):
     balance.run("balance", DAYS[2])
     backfill = balance.update("balance")
     balance.fail(balance.of("balance")[-1].id)
+    balance.accept("balance", "2026-11-04", "2026-11-04")
     balance.do(*balance.acceptance("balance"))
     balance.do(SteerBackfill(balance.now, backfill, "retry", "ann"))
     assert (balance.attempts, balance.backfill_states()) == ({}, {"balance": "SUCCEEDED"})
@@ -780,7 +776,7 @@ def test_a_retry_leaves_out_the_dates_that_were_accepted_meanwhile(balance):
 
 @pytest.mark.parametrize("why", ["deleted", "new_version", ""])
 @pytest.mark.parametrize("name", ["source", "last"])
-def test_a_plan_includes_the_users_of_other_tasks_that_it_runs_again(world, name, why):
+def test_a_repair_includes_the_users_of_other_tasks_that_it_runs_again(world, name, why):
     world.add("source", at(2))
     world.add("load", at(2), *waiting("source"), Task("free", Shell("x")))
     world.add("user", at(2), *waiting("load/free"))
@@ -791,9 +787,7 @@ def test_a_plan_includes_the_users_of_other_tasks_that_it_runs_again(world, name
         world.do(DeleteRun(world.now, world.of("load")[0].id))
     elif why:
         world.add("load", at(2), *waiting("source"), Task("free", Shell("x"), after=("load",)))
-    assert (world.plan("user")[0].dates, set(world.plan("load")[0].dates)) == ({}, dates("load", 1))
-    causes = [each.cause for each in world.plan(name, name == "source")[0].dates.values()]
-    assert causes[2:] == ["used load/free of 2026-11-01 02:00, which has to run again"] * bool(why)
+    assert (world.planned("user"), set(world.planned("load"))) == ({}, dates("load", 1))
     world.update(name, dependents=name == "source")
     world.finish()
     assert world.outdated() == set()

@@ -9,6 +9,7 @@ from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.workflow import Shell, StartWorkflow, Task
 from grampus.errors import Refused
 from grampus.ledger.links.queries import require_links
+from grampus.ledger.links.unknown_dates import count_unknown
 from grampus.ledger.migrations import earlier_links
 from grampus.ledger.runs.commands import DeleteRun, RetryRun
 from grampus.scheduler.starts import link_driver
@@ -50,6 +51,10 @@ def used(world):
     world.finish()
     world.executed.clear()
     return world
+
+
+def unknown_of(world, name, dependents=False):
+    return count_unknown(world.queries(), name, 0, 2**60, dependents)
 
 
 def forget_links(world):
@@ -112,23 +117,23 @@ def test_the_cause_names_the_tick_of_a_period_that_ran_again(world):
     world.add("daily", following("hourly", per="day"))
     world.run("hourly", "11-01 00:00", *HOURS, HOURS[0])
     upgrade(world)
-    assert HOURS[0] in world.plan("daily")[0].dates["daily", tick("11-01 00:00")].cause
+    assert HOURS[0] in world.planned("daily")["daily", tick("11-01 00:00")].cause
 
 
 @pytest.mark.parametrize(("deleted", "unknown"), [("load", USERS), ("mail", ["mail"])])
 def test_the_plan_counts_the_dates_that_deleted_runs_leave_in_doubt(used, deleted, unknown):
     used.do(DeleteRun(used.now, used.of(deleted)[0].id))
     assert upgrade(used) == set()
-    assert used.plan("load", dependents=True)[0].unknown == dict.fromkeys(unknown, 1)
+    assert unknown_of(used, "load", dependents=True) == dict.fromkeys(unknown, 1)
     used.run("mail", DAYS[0])
-    assert used.plan("mail")[0].unknown == used.plan("load")[0].unknown == {}
+    assert unknown_of(used, "mail") == unknown_of(used, "load") == {}
 
 
 def test_an_earlier_sensor_that_found_no_run_leaves_its_date_in_doubt(used):
     used.run("dag", DAYS[1])
     upgrade(used)
     used.run("dag", DAYS[2])
-    assert used.plan("dag")[0].unknown == {"dag": 1}
+    assert unknown_of(used, "dag") == {"dag": 1}
 
 
 @pytest.mark.parametrize(("kind", "unknown"), [("PythonOperator", {"dag": 1}), ("MySensor", {})])
@@ -141,7 +146,7 @@ def test_an_input_that_ran_again_while_an_earlier_operator_worked(world, kind, u
     read_in_airflow(world, run, "read")
     world.finish()
     assert upgrade(world) == set()
-    assert world.plan("dag")[0].unknown == unknown
+    assert unknown_of(world, "dag") == unknown
 
 
 @pytest.fixture
@@ -166,7 +171,7 @@ def test_retained_runs_get_their_links_in_several_commands(balance, monkeypatch)
     balance.run("balance", DAYS[3])
     mails = {("mail", tick(f"11-0{day} 00:00")) for day in (4, 5)}
     assert balance.outdated() == dates("balance", 5) | mails
-    assert balance.plan("balance")[0].unknown == {"balance": 2}
+    assert unknown_of(balance, "balance") == {"balance": 2}
 
 
 def test_a_repair_right_after_the_upgrade_gets_the_links_of_its_source(balance, monkeypatch):

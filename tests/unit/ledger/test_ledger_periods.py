@@ -123,7 +123,7 @@ def test_sub_runs_and_manual_runs_count_and_outdate(world, target):
     world.finish()
     assert (world.state(run), world.outdated()) == ("SUCCEEDED", set())
     world.run("night", "11-19 01:00")
-    (date,) = world.plan("report")[0].dates.values()
+    (date,) = world.planned("report").values()
     assert date.cause == f"used {target} of 2026-11-19 01:00, which ran again"
 
 

@@ -178,7 +178,7 @@ def test_what_prevents_a_rename(world):
 def test_a_pruned_workflow_hides_its_dates_which_still_become_outdated(world):
     world.deploy(OLD)
     world.run("old", DAYS[0], DAYS[2])
-    assert (world.outdated(), world.plan("old", dependents=True)[0].dates) == (set(), {})
+    assert (world.outdated(), world.planned("old", dependents=True)) == (set(), {})
     assert world.roll_back() == ["gets back its 2 dates"]
     assert (backfilled(world, "report"), world.outdated()) == (1, {("report", tick(DAYS[0]))})
 

@@ -7,13 +7,14 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
+from grampus.api.reruns.acceptance import plan_acceptance
 from grampus.api.reruns.dependents import Repaired, _Search
-from grampus.api.reruns.outdated_plan import Wanted, find_dates, plan_acceptance
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.expiry import KEPT_CHANGES
 from grampus.domain.datasets.partitions import PartitionChange
 from grampus.domain.workflow import Schedule, StartWorkflow, Task
+from grampus.ledger.backfills.repair_commands import Scope
 from grampus.ledger.datasets.commands import (
     MAX_PIECE_BYTES,
     DeleteDataset,
@@ -75,7 +76,8 @@ def test_a_gap_in_a_backfill_is_listed_and_repaired(site):
         describe_ticks(queries, "week", ALL_NAMES)[2].why == "read sales/day=1, which has changed"
     )
     assert count_outdated_by(queries, site.db.value("SELECT id FROM backfill"), ALL_NAMES) == 1
-    assert [*find_dates(queries, Wanted("load", 1, 1, True), ALL_NAMES, {}).dates] == [("week", 2)]
+    (accepted,) = plan_acceptance(queries, Scope("load", 1, 1, True), ALL_NAMES, site.now).commands
+    assert (accepted.name, accepted.ticks) == ("week", (2,))
     assert site.repair_tasks("week") == {2: "report"}
     repair = site.rerun(report, "report")
     assert site.seen(repair) == ({"day=1": "a", "day=2": "b"}, "")
@@ -95,7 +97,7 @@ def test_a_rerun_that_reuses_the_reader_is_only_current_if_that_was_accepted(sit
     run = site.play("mail", 1, None, None)  # The dataset doesn't exist yet.
     load(site, 1)
     if is_accepted:
-        wanted = Wanted("mail", 0, EVER, False)
+        wanted = Scope("mail", 0, EVER, False)
         site.do(*plan_acceptance(site.queries(), wanted, ALL_NAMES, site.now).commands)
     site.end(run := site.rerun(run, "plain"))
     assert site.outdated() == ([] if is_accepted else [("mail", 1)])

@@ -11,8 +11,6 @@ from typing import NamedTuple
 from grampus.api.backend import Backend
 from grampus.api.reruns.preview import Preview, preview_repair
 from grampus.domain.access.visible import Visible
-from grampus.domain.flow.calls import DRIVER
-from grampus.domain.flow.rules import FlowRules
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.schedules.needs import find_dependencies, follower_tick
 from grampus.domain.schedules.outdated import Date
@@ -21,11 +19,12 @@ from grampus.domain.schedules.schedule_names import (
     name_range,
     workflow_of,
 )
-from grampus.domain.workflow import StartWorkflow, Wait, Workflow
+from grampus.domain.workflow import StartWorkflow, Wait
 from grampus.ledger.backfills.follower_inputs import read_inputs
 from grampus.ledger.backfills.repairs import find_source
 from grampus.ledger.backfills.ticks import tick_results
 from grampus.ledger.links.queries import read_partition_users, read_users, require_links
+from grampus.ledger.repairs.tasks import selection_for
 from grampus.ledger.runs.apply.rows.started_rows import read_started
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
@@ -191,30 +190,6 @@ def _preview(queries: RunQueries, each: Dependent, visible: Visible) -> Preview:
         return Preview()  # It is planned once it has ended, or it runs completely.
     selection = Selection(tuple(sorted(each.tasks)), unfinished=True)
     return preview_repair(queries, each.run, each.schedule, each.version, selection, {}, visible)
-
-
-def selection_for(workflow: Workflow | None, via: str, used: str) -> list[str]:
-    """Returns the tasks from which a run has to be repeated if `via` has waited for `used`. They
-    are those of the newest version, which may have renamed or removed that wait."""
-    if workflow is None:
-        return []
-    if not via:
-        return _roots(workflow)
-    if any(task.name == head_of(via) for task in workflow.tasks):
-        return [via]
-    return [
-        task.name
-        for task in workflow.tasks
-        if isinstance(task.action, Wait) and task.action.after == used
-    ]
-
-
-def _roots(workflow: Workflow) -> list[str]:
-    """Returns the selection that reruns all of a workflow."""
-    if workflow.tasks[DRIVER].dynamic:
-        return [workflow.tasks[DRIVER].name]
-    upstream = FlowRules(workflow.tasks).upstream
-    return [task.name for task, ups in zip(workflow.tasks, upstream, strict=True) if not ups]
 
 
 def followers_without_run(queries: RunQueries, workflow: str, tick: int) -> Iterator[Date]:

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from grampus.domain.access.visible import Visible
 from grampus.domain.datasets.latest import LATEST
 from grampus.domain.datasets.options import uses_of
+from grampus.domain.schedules.needs import find_dependencies
 from grampus.domain.workflow import StartWorkflow
 from grampus.ledger.datasets.users import find_users
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -41,7 +42,9 @@ def _describe(queries: RunQueries, dataset: str, visible: Visible) -> Iterator[s
             continue
         if not (tasks := [task.name for task in workflow.tasks if key in task.reads]):
             continue
+        # What it waits for or follows can still outdate it.
+        never = "" if find_dependencies(workflow)[0] else "a correction never outdates it, and "
         yield (
-            f"{user.workflow} reads {key} in {listed(tasks)}, so a correction never outdates it,"
-            " and a rerun of an old date gets today's data."
+            f"{user.workflow} reads {key} in {listed(tasks)}, so {never}a rerun of an old date gets"
+            " today's data."
         )

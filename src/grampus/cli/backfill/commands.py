@@ -21,7 +21,7 @@ from grampus.cli.backfill.summary import (
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.deadline import WaitTimeout, wait_limit
 from grampus.cli.options import INTERRUPTED, Connect, Format, Output, Yes, confirm
-from grampus.cli.output import ago, count_text, note, print_data, print_json, print_table
+from grampus.cli.output import ago, count_text, escape, note, print_data, print_json, print_table
 from grampus.cli.run.params_file import ParamsFiles
 from grampus.cli.run.rerun_plan import (
     NO_DEPENDENTS,
@@ -90,7 +90,7 @@ def start(
         Only,
         typer.Option(
             help="Which ticks get a run: those that have not succeeded, those whose runs failed,"
-            " all, or those that are outdated because something that they used has run again."
+            " or all. `outdated` starts a repair of the failed, missing and outdated dates."
         ),
     ] = Only.missing,
     max_failed: Annotated[
@@ -154,9 +154,9 @@ def start(
     skipped, so you can safely repeat the command. Other runs of the workflow take priority, so a
     backfill never delays the nightly run.
 
-    With --only outdated, --wait also repairs the dates that the repair outdates in turn, until none
-    is left within --from, --to and --dependents. It stops if a date fails, or if dates keep
-    changing each other's input.
+    With --only outdated, the server runs each failed, missing or outdated date once its inputs are
+    done, until none is left within --from, --to and --dependents. If a date fails, only what
+    depends on it stops.
 
     Exit codes with --wait: 0 every tick succeeded, 1 one did not, the backfill is paused or the
     repair can't finish, 5 it was cancelled; 130 after Ctrl-C or --timeout (the backfill continues).
@@ -192,10 +192,8 @@ def start(
                 f"{given[0]} can't be combined with --accept, which marks every missing date in"
                 " the range as done, with all its tasks"
             )
-    elif not (selected or from_failure) and (dependents or without_run is not WithoutRun.stop):
-        raise UsageError(
-            "--dependents and --without-run need --task, --from-failure or --only outdated"
-        )
+    elif not (selected or from_failure) and without_run is not WithoutRun.stop:
+        raise UsageError("--without-run needs --task, --from-failure or --only outdated")
     if accept:
         from grampus.cli.backfill.accepting import accept_dates, accept_missing
 
@@ -215,17 +213,8 @@ def start(
         what: dict[str, Any] = {"params": params, "only": only.value, "version": version}
         what.update(reverse=reverse, from_failure=from_failure)
         what.update(tasks=selected or (), without_run=without_run.value, dependents=dependents)
-        repair = None
-        if is_outdated and wait:
-            from grampus.cli.backfill.rounds import Repair
-
-            scope = workflow, first, last, dependents, without_run.value
-            repair = Repair(client, *scope, max_parallel, max_failed)
         try:
-            if repair is not None:
-                plan = repair.preview()
-            else:
-                plan = client.backfills.preview(workflow, first, last, **what)
+            plan = client.backfills.preview(workflow, first, last, **what)
         except NotFound as error:
             raise with_suggestion(client, workflow, error) from error
         except InvalidInput as error:
@@ -237,26 +226,33 @@ def start(
         print_notes(plan.notes)
         print_dependents(plan.dependents, dependents)
         print_without_run(plan.without_run)
-        if dry_run and dependents and plan.runs and not (plan.dependents or is_outdated):
+        is_plain = not (is_outdated or selected or from_failure)
+        if dependents and is_plain:
+            note("afterward, a repair runs the dates that depend on these")
+        elif dry_run and dependents and plan.runs and not (plan.dependents or is_outdated):
             note(NO_DEPENDENTS)
         if is_outdated and not plan.runs:
-            note(f"no date of {workflow}{' or its dependents' * dependents} is outdated")
+            scope = f"{workflow}{' or its dependents' * dependents}"
+            note(f"no date of {scope} is failed, missing or outdated")
+        if plan.question is not None:
+            note(escape(plan.question))
         if dry_run and output is Format.json:
             print_json(plan)
         if plan.obstacle is not None:
             raise Refused(plan.obstacle)
         if dry_run:
             return
-        if plan.runs == 0:
+        if plan.runs == 0 and not (dependents and is_plain):
             advice = "; --only all runs every tick again" * bool(selected or not from_failure)
             note(f"nothing to do{'' if is_outdated else advice}")
             if output is Format.json:
                 print_json(None)
             return
-        if sys.stdin.isatty() and sys.stderr.isatty():
+        if plan.question is not None:
+            confirm("Repair them anyway?", yes)
+        elif sys.stdin.isatty() and sys.stderr.isatty():
             confirm("Start?", yes)
-        if repair is not None:
-            raise typer.Exit(repair.finish(plan, output, limit))
+        what["confirmed"] = plan.question is not None or (yes and dependents and is_plain)
         # The backfill has the version that was shown above, even if a newer one exists by now.
         what["version"] = None if is_outdated else plan.version
         with warnings.catch_warnings(action="ignore"):  # The plan has shown them.
@@ -268,13 +264,14 @@ def start(
             print_data(view.id)
         elif not wait:
             print_json(view)
-        following = name_dependents(client, view.id) if view.dependents else []
+        following = name_dependents(client, view.id) if view.dependents and not is_outdated else []
         if wait:
             from grampus.cli.backfill.progress import follow_backfill
 
             code = follow_backfill(client, view.id, output, limit)
             for each in following:  # Only the first one is printed as JSON.
-                code = code or follow_backfill(client, each.id, output, limit, as_json=False)
+                if code == 0 or (code == 1 and is_plain and client.backfills.show(view.id).final):
+                    code = follow_backfill(client, each.id, output, limit, as_json=False) or code
             if code != INTERRUPTED:
                 for each in (view, *following):
                     name_outdated(client.backfills.show(each.id))
@@ -410,7 +407,8 @@ def retry(
         view = client.backfills.retry(id)
         if not wait:
             _print_state(view, output)
-        name_newer_version(view, client.workflow(view.workflow).version)
+        if view.only != "outdated":  # A repair always takes the newest version.
+            name_newer_version(view, client.workflow(view.workflow).version)
         if wait:
             from grampus.cli.backfill.progress import follow_and_name_outdated
 

@@ -121,7 +121,7 @@ def _picture(view: Backfill) -> Text:
     good = view.passed + view.succeeded
     for count, style in ((good, "green"), (view.failed + view.cancelled, "red")):
         # Rounded up, so that a single failure among thousands is visible.
-        size = min(-(-count * BAR_WIDTH // view.ticks), BAR_WIDTH - used)
+        size = min(-(-count * BAR_WIDTH // max(view.ticks, 1)), BAR_WIDTH - used)
         text.append("━" * size, style)
         used += size
     text.append("━" * (BAR_WIDTH - used), "dim")

@@ -7,10 +7,12 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from grampus.cli.hints import repair_command
-from grampus.cli.output import escape, note, param_text, print_line, print_table
+from grampus.cli.output import count_text, escape, note, param_text, print_line, print_table
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import Backfill
+
+_MAX_DATES = 40
 
 
 def print_backfill(view: Backfill) -> None:
@@ -23,7 +25,7 @@ def print_backfill(view: Backfill) -> None:
     print(f"ticks     {view.ticks} {time}{order}")
     print(f"done      {progress_text(view)}")
     if view.only == "outdated":
-        print_line(f"repairs   outdated dates{view.cause and ', with '}{view.cause}")
+        print_line(f"repairs   unfinished dates{view.cause and ', after '}{view.cause}")
     elif view.tasks or view.from_failure:
         what = escape(", ".join(view.tasks)) or "what didn't succeed"
         print_line(f"repairs   {what}{view.cause and ' after '}{view.cause}")
@@ -31,7 +33,9 @@ def print_backfill(view: Backfill) -> None:
         print(f"next      {short_time(view.next)}")
     for name, value in view.params.items():
         print(f"param     {escape(name)} = {escape(param_text(value))}")
-    if view.failures:
+    if view.dates:
+        _print_dates(view)
+    elif view.failures:
         print()
         rows = [(short_time(each.tick), each.state, each.run or "", each.reason)
                 for each in view.failures]  # fmt: skip
@@ -41,8 +45,28 @@ def print_backfill(view: Backfill) -> None:
             note(f"{more} more; see: grampus run list --backfill {view.id} --state FAILED")
 
 
+def _print_dates(view: Backfill) -> None:
+    """Of a long list, it prints the first dates that haven't succeeded."""
+    shown = list(view.dates)
+    if len(shown) > _MAX_DATES:
+        shown = [each for each in shown if each.state != "SUCCEEDED"][:_MAX_DATES]
+    if shown:
+        print()
+        rows = [(x.schedule, short_time(x.tick), x.state, x.run or "", x.cause) for x in shown]
+        print_table(("SCHEDULE", "TICK", "STATE", "RUN", "REASON"), rows)
+    if shown and len(shown) < len(view.dates):
+        note(f"for the other dates, see: grampus backfill show {view.id} -o json")
+
+
 def name_outdated(view: Backfill) -> None:
-    """Prints how many dates the runs of a finished backfill have outdated, and the remedy."""
+    """Prints how many dates the runs of a finished backfill have outdated or left behind, and the
+    remedies."""
+    if view.left_behind:
+        for name, count in view.left_behind.items():
+            note(f"{name} follows {view.workflow}, and has no run for {count_text(count, 'date')}")
+        words = ["grampus", "backfill", "start", view.schedule or view.workflow]
+        words += ["--from", view.first.isoformat(), "--to", view.last.isoformat()]
+        note(f"  to run them: {escape(shlex.join([*words, '--dependents', '--wait']))}")
     if view.outdated:
         dates = "1 date is" if view.outdated == 1 else f"{view.outdated:,} dates are"
         what = "still outdated" if view.only == "outdated" else "now outdated by these runs"
@@ -79,8 +103,7 @@ def name_newer_version(view: Backfill, newest: int) -> None:
 def advise_fixed_code(view: Backfill) -> None:
     """Prints how to continue the failed runs of a backfill with the newest version."""
     if view.only == "outdated":
-        words = [*_start_words(view), "--only", "outdated", "--wait"]
-        note(f"  after you deploy a fix:   {escape(shlex.join(words))}")
+        note("  that also uses a fix that you deploy first")
     elif not view.cause and all(each.run for each in view.failures):
         words = [*_start_words(view), "--from-failure", "--without-run", "skip"]
         note(f"  after you deploy a fix:   {escape(shlex.join(words))}")

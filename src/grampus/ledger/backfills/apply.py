@@ -15,6 +15,7 @@ from grampus.ledger.backfills.commands import (
     StartReverseBackfill,
     SteerBackfill,
 )
+from grampus.ledger.backfills.repair_rows import forget_failures, open_runs
 from grampus.ledger.backfills.repairs import (
     decide_tick,
     find_source,
@@ -26,6 +27,7 @@ from grampus.ledger.backfills.rows import (
     FAILED,
     OPEN,
     PAUSED,
+    REPAIR,
     RUNNING,
     SUCCEEDED,
     BackfillRow,
@@ -69,8 +71,9 @@ def answer_without_start(
         return refusal
     for other, *wanted in db.query(
         "SELECT id, version, params, selected, first, last FROM backfill WHERE workflow = ?"
-        " AND schedule = ? AND ended IS NULL AND first <= ? AND last >= ? ORDER BY seq",
-        (command.workflow, command.schedule, command.last, command.first),
+        " AND schedule = ? AND ended IS NULL AND first <= ? AND last >= ?"
+        " AND selected != ? ORDER BY seq",
+        (command.workflow, command.schedule, command.last, command.first, REPAIR),
     ):
         asked = [command.version, command.params, command.selected, command.first, command.last]
         if wanted == asked and _has_same_options(tx, other, command):
@@ -184,11 +187,9 @@ def _set_state(
 def _cancel_runs(tx: RunTransaction, command: SteerBackfill, row: BackfillRow) -> None:
     """Cancels the runs that have not ended. These are at most MAX_PARALLEL, and those that users
     retried."""
-    runs = tx.db.query(
-        "SELECT run FROM backfill_tick WHERE backfill = ? AND state = ? ORDER BY tick",
-        (row.id, OPEN),
-    )
-    for (run,) in list(runs):
+    sql = "SELECT run FROM backfill_tick WHERE backfill = ? AND state = ? ORDER BY tick"
+    runs = [run for (run,) in tx.db.query(sql, (row.id, OPEN))]
+    for run in open_runs(tx.db, row.id) if row.selected == REPAIR else runs:
         cancel_run(tx, CancelRun(command.at, run, f"{command.by} with {row.id}"))
 
 
@@ -199,6 +200,8 @@ def _retry(tx: RunTransaction, command: SteerBackfill, row: BackfillRow) -> str 
         return Refusal("conflict", text)
     if tx.db.value("SELECT deleted FROM workflow WHERE name = ?", (row.workflow,)):
         return Refusal("conflict", f"workflow {row.workflow} was deleted: apply it first")
+    if row.selected == REPAIR:
+        return _retry_repair(tx, command, row)
     until = row.last if row.next_tick is None else row.next_tick - 1
     again = next_to_repeat(tx, row.id, -_FIRST if is_reverse(tx, row.id) else _FIRST, until)
     if again is None:
@@ -215,6 +218,15 @@ def _retry(tx: RunTransaction, command: SteerBackfill, row: BackfillRow) -> str 
             " WHERE t.backfill = ? AND t.state IN (?, ?)",
             (tx.actor.who, tx.actor.user, tx.actor.run, row.id, FAILED, CANCELLED),
         )
+    announce(tx, command.at, row, RUNNING)
+    return RUNNING
+
+
+def _retry_repair(tx: RunTransaction, command: SteerBackfill, row: BackfillRow) -> str | Refusal:
+    if not row.failed and not row.cancelled:
+        return Refusal("conflict", f"every run of {row.id} that has ended succeeded")
+    forget_failures(tx.db, row.id)
+    _set_state(tx, row, RUNNING, "")
     announce(tx, command.at, row, RUNNING)
     return RUNNING
 

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 from grampus.domain.run import RunState
-from grampus.ledger.apply_versions import DATES_VERSION
-from grampus.ledger.backfills.rows import CANCELLED, FAILED, OPEN, SUCCEEDED, set_tick, settle
-from grampus.ledger.date_states.observe import follow_date
+from grampus.ledger.backfills.repair_rows import set_state_of_run
+from grampus.ledger.backfills.rows import (
+    CANCELLED,
+    FAILED,
+    OPEN,
+    REPAIR,
+    SUCCEEDED,
+    set_tick,
+    settle,
+)
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import RunFinished, RunRetried, RunSubmitted
-from grampus.ledger.subject import Subject, on_events
-from grampus.ledger.succeeded_ticks.apply import RunTick, record_ticks
+from grampus.ledger.succeeded_ticks.apply import RunTick
 
 _STATES = {
     RunState.SUCCEEDED: SUCCEEDED,
@@ -25,25 +31,13 @@ def follow_run(
     counts only if a user retries it."""
     state = _STATES[event.state] if isinstance(event, RunFinished) else OPEN
     id, tick = of_run.backfill, of_run.tick
+    if tx.db.value("SELECT selected FROM backfill WHERE id = ?", (id,)) == REPAIR:
+        if set_state_of_run(tx.db, id, event.run, state):
+            settle(tx, event.at, id)
+        return
     newest = tx.db.value(
         "SELECT run FROM backfill_tick WHERE backfill = ? AND tick = ?", (id, tick)
     )
     if state == OPEN or newest == event.run:
         set_tick(tx, id, tick, event.run, state)
         settle(tx, event.at, id)
-
-
-def _follow(
-    tx: RunTransaction, event: RunSubmitted | RunFinished | RunRetried, of_run: RunTick
-) -> None:
-    if tx.version >= DATES_VERSION:
-        follow_date(tx, event, of_run)
-    if of_run.backfill:
-        follow_run(tx, event, of_run)
-
-
-def record_succeeded_ticks(tx: RunTransaction, events: list[object]) -> None:
-    record_ticks(tx, events, _follow)
-
-
-SUCCEEDED_TICKS = Subject(wraps=[on_events(record_succeeded_ticks)])

@@ -14,7 +14,8 @@ from grampus.domain.schedules.schedule_names import find_schedule, schedule_of, 
 from grampus.domain.schedules.window import TickSource, tick_sources
 from grampus.domain.workflow import Param, Schedule
 from grampus.ledger.backfills.follower_inputs import read_inputs
-from grampus.ledger.backfills.rows import CANCELLED, PAUSED, RUNNING
+from grampus.ledger.backfills.repair_rows import read_scope
+from grampus.ledger.backfills.rows import CANCELLED, PAUSED, REPAIR, RUNNING
 from grampus.ledger.backfills.ticks import tick_results
 from grampus.ledger.backfills.waits import why_waits
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -26,6 +27,7 @@ _COLUMNS = (
     " max_failed, state, changed_by, next_tick, again, passed, open, succeeded, failed, cancelled,"
     " failures, author, created, ended"
 )
+_HAS_REPAIR = f"SELECT 1 FROM backfill WHERE seq > ? AND cause = ? AND selected = '{REPAIR}'"
 
 
 class BackfillView(Struct, frozen=True, kw_only=True):
@@ -186,6 +188,14 @@ def _view(queries: RunQueries, row: tuple[Any, ...]) -> BackfillView:
     reverse, tasks, without_run, dependents, cause = queries.database.one(sql, (values["id"],))
     values["reverse"] = bool(reverse)
     values.update(tasks=tasks, without_run=without_run, dependents=bool(dependents), cause=cause)
+    if values["selected"] == REPAIR:
+        scope = read_scope(queries.database, values["id"])
+        values.update(dependents=scope.dependents)
+        values.update(without_run="run" if scope.asks_followers else "stop")
+    elif not dependents:
+        values["dependents"] = (
+            queries.database.one(_HAS_REPAIR, (values["seq"], values["id"])) is not None
+        )
     view = BackfillView(**values, reason="", tz=_time_zone(queries, values))
     reason, tick = "", view.next_tick if view.again is None else view.again
     if view.state == CANCELLED:

@@ -12,11 +12,14 @@ from typing import NamedTuple
 from grampus.ledger.backfills.events import BackfillChanged
 from grampus.ledger.backfills.reporting import report_backfill
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.storage.sqlite import Database
 
 RUNNING, PAUSED, CANCELLED = "RUNNING", "PAUSED", "CANCELLED"
 SUCCEEDED, FAILED = "SUCCEEDED", "FAILED"
 #: State of a tick whose run has not ended.
 OPEN = "OPEN"
+#: In `backfill.selected`: it is a repair, whose dates the leader finds as it goes (`repairs/`).
+REPAIR = "repair"
 #: The column of `backfill` that counts the ticks in each state.
 _COUNTERS = {OPEN: "open", SUCCEEDED: "succeeded", FAILED: "failed", CANCELLED: "cancelled"}
 
@@ -68,8 +71,13 @@ def set_tick(
         " VALUES (?, ?, ?, ?, ?, ?)",
         (id, tick, run, state, tries, reason),
     )
+    count_change(db, id, None if before is None else before[1], state)
+
+
+def count_change(db: Database, id: str, before: str | None, state: str) -> None:
+    """Moves a tick from one counter of its backfill to another."""
     if before is not None:
-        column = _COUNTERS[before[1]]
+        column = _COUNTERS[before]
         db.execute(f"UPDATE backfill SET {column} = {column} - 1 WHERE id = ?", (id,))
     column = _COUNTERS[state]
     db.execute(
@@ -109,6 +117,8 @@ def settle(tx: RunTransaction, at: int, id: str) -> str:
     assert row is not None
     state, ended = row.state, row.ended
     has_more = row.next_tick is not None or row.again is not None
+    if row.selected == REPAIR:
+        has_more = bool(tx.db.value("SELECT is_open FROM repair WHERE id = ?", (id,)))
     if state != CANCELLED:
         if not has_more and row.open == 0:
             state, ended = FAILED if row.failed or row.cancelled else SUCCEEDED, row.ended or at

@@ -11,7 +11,7 @@ from grampus.storage.sqlite import Database
 #: Such a run is no rerun if it repeats the whole workflow.
 _REPAIRS_DATE = """
 SELECT 1 FROM run_tick t CROSS JOIN backfill b ON b.id = t.backfill
-WHERE t.run = ? AND (b.selected = 'outdated' OR b.cause != '')
+WHERE t.run = ? AND (b.selected IN ('outdated', 'repair') OR b.cause != '')
 """
 
 

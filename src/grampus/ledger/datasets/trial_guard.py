@@ -19,6 +19,7 @@ from grampus.ledger.backfills.commands import (
     StartReverseBackfill,
     SteerBackfill,
 )
+from grampus.ledger.backfills.repair_commands import BeginRepair
 from grampus.ledger.dependents.commands import RepairOutdated, WithDependents
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.runs.apply.datasets.trial_effects import record_cause
@@ -109,7 +110,7 @@ def forget_marks(tx: RunTransaction, command: Retain, answer: object) -> None:
 
 _REPEATING = (
     RetryRun, StartBackfill, StartReverseBackfill, StartRepair, SteerBackfill, RepairOutdated,
-    SubmitPart,
+    BeginRepair, SubmitPart,
 )  # fmt: skip
 TRIAL_GUARD = Subject(
     wraps=[

@@ -27,23 +27,29 @@ class Causes:
         """Returns a text such as `waits for load of 2026-12-03 02:00, which has failed`."""
         state = self._dates[date]
         if state.state == "outdated":
-            cause, tz = self._outdated[date], self.zone_of(date[0])
-            return describe_cause(cause.used, cause.tick, tz, ran_again=cause.ran_again)
+            return self.describe_change(date)
         if state.due is None or (state.state == "waiting" and state.waits_for):
             return self.describe_inputs(date)
         return _describe_due(state.due, is_busy=state.state == "running")
+
+    def describe_change(self, date: Date) -> str:
+        """Says why the last success of a date is outdated."""
+        cause, tz = self._outdated[date], self.zone_of(date[0])
+        return describe_cause(cause.used, cause.tick, tz, ran_again=cause.ran_again)
 
     def describe_inputs(self, date: Date) -> str:
         """Names the first date that it waits for. Returns "" if there is none."""
         if not (inputs := self._dates[date].waits_for):
             return ""
-        (name, tick), state = inputs[0], self._dates[inputs[0]].state
-        what = "another workflow"
-        if self._visible.has(workflow_of(name)):
-            what = describe_tick(name, tick, self.zone_of(name))
+        what, state = self.name_date(inputs[0]), self._dates[inputs[0]].state
         how = "has failed" if state == "failed" else f"is {state}"
         more = f", and for {len(inputs) - 1:,} more" if inputs[1:] else ""
         return f"waits for {what}, which {how}{more}"
+
+    def name_date(self, date: Date) -> str:
+        if not self._visible.has(workflow_of(date[0])):
+            return "another workflow"
+        return describe_tick(*date, self.zone_of(date[0]))
 
     def _read_zone(self, schedule: str) -> str:
         workflow = newest_version(self._queries, workflow_of(schedule))

@@ -181,7 +181,7 @@ class DueDates:
             found.pop(tick, None)
         for tick, due in list(found.items()):
             if schedule.after and due.kind in ("follows", "asked"):
-                if not self._has_due_inputs(schedule, tick):
+                if not self.has_due_inputs(schedule, tick):
                     del found[tick]
                 elif self._will_follow(name, schedule, tick):
                     found[tick] = Due("asked", reason="it is about to start", at=due.at)
@@ -202,7 +202,7 @@ class DueDates:
         sql = "SELECT tick FROM data WHERE name = ? AND tick BETWEEN ? AND ?"
         return {tick for (tick,) in self._db.query(sql, (name, first, last))}
 
-    def _has_due_inputs(self, schedule: Schedule, tick: int) -> bool:
+    def has_due_inputs(self, schedule: Schedule, tick: int) -> bool:
         """A follower's date isn't due before all that it follows is. So a period that isn't over,
         or that began before its workflow went live, isn't missing."""
         for need in read_follower_needs(self._queries, schedule, tick):

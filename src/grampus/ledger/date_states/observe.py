@@ -6,6 +6,7 @@ from grampus.domain.run import FINAL_RUN, RunState
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.commands import FireBackfill
+from grampus.ledger.backfills.observe import follow_run
 from grampus.ledger.commands import Refusal
 from grampus.ledger.date_states import rows
 from grampus.ledger.dates.commands import AcceptTicks
@@ -13,7 +14,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dag_rows import NEVER_RESUMED
 from grampus.ledger.runs.events import RunFinished, RunRetried, RunSubmitted, TickDone
 from grampus.ledger.subject import Subject, after, on_events
-from grampus.ledger.succeeded_ticks.apply import RunTick
+from grampus.ledger.succeeded_ticks.apply import RunTick, record_ticks
 
 #: How the reasons begin for which a schedule's own `overlap` or `missed` leaves a tick out.
 _BY_CHOICE = (
@@ -29,17 +30,31 @@ CROSS JOIN run r ON r.id = t.run
 WHERE own.run = ? AND (r.state != 'CANCELLED' OR r.started IS NOT NULL)
 ORDER BY r.ended IS NULL DESC, r.seq DESC LIMIT 1
 """
+_HAS_STARTED_FOLLOWERS = "SELECT 1 FROM data WHERE name = ? AND tick = ? AND follows"
 _KINDS: dict[str, rows.Kind] = {RunState.FAILED: "failed", RunState.CANCELLED: "cancelled"}
 
 
-def follow_date(
+def record_succeeded_ticks(tx: RunTransaction, events: list[object]) -> None:
+    record_ticks(tx, events, _follow_run)
+
+
+def _follow_run(
+    tx: RunTransaction, event: RunSubmitted | RunFinished | RunRetried, of_run: RunTick
+) -> None:
+    if tx.version >= DATES_VERSION:
+        _follow_date(tx, event, of_run)
+    if of_run.backfill:
+        follow_run(tx, event, of_run)
+
+
+def _follow_date(
     tx: RunTransaction, event: RunSubmitted | RunFinished | RunRetried, of_run: RunTick
 ) -> None:
     """Call it when a run with a date has begun or ended."""
     db, schedule, tick = tx.db, of_run.schedule or of_run.workflow, of_run.tick
     if not isinstance(event, RunFinished):
         rows.set_run(db, event.at, schedule, tick, "active", event.run)
-        if not of_run.backfill:
+        if not of_run.backfill and not db.one(_HAS_STARTED_FOLLOWERS, (of_run.workflow, tick)):
             rows.add_followers(tx, event.at, of_run.workflow, tick, tick)
         return
     sql = "SELECT run FROM open_date WHERE schedule = ?1 AND tick = ?2 AND last = ?2"
@@ -110,6 +125,7 @@ def close_accepted(tx: RunTransaction, command: AcceptTicks, answer: object) -> 
         )
 
 
+SUCCEEDED_TICKS = Subject(wraps=[on_events(record_succeeded_ticks)])
 OPEN_DATES = Subject(
     since=DATES_VERSION,
     wraps=[

@@ -17,7 +17,7 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 
 
-def read_pipeline(queries: RunQueries, workflow: str) -> set[str]:
+def read_pipeline(queries: RunQueries, *workflows: str) -> set[str]:
     """Both the newest definitions count, and what earlier runs have used."""
     db, users = queries.database, defaultdict[str, set[str]](set)
     names = {name for (name,) in db.query("SELECT name FROM workflow WHERE deleted = 0")}
@@ -32,7 +32,11 @@ def read_pipeline(queries: RunQueries, workflow: str) -> set[str]:
                         users[name].add(PARTITIONS + use.dataset)
                     elif use.dataset + LATEST not in task.reads:
                         users[PARTITIONS + use.dataset].add(name)
-    return reach(read_downstream(db, workflow), users) & names
+    linked = set[str]()
+    for workflow in workflows:
+        if workflow not in linked:
+            linked |= read_downstream(db, workflow)
+    return reach(linked, users) & names
 
 
 def with_sub_workflows(queries: RunQueries, name: str) -> Iterator[Workflow]:

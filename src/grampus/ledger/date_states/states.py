@@ -22,14 +22,16 @@ from grampus.ledger.date_states.due import Due, DueDates
 from grampus.ledger.date_states.users import DateUsers, User, named_parts
 from grampus.ledger.links.queries import read_outdated
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.waiting_runs import IS_WAITING
 from grampus.ledger.succeeded_ticks.tick_links import names_of
 
 State = Literal["running", "waiting", "failed", "missing", "outdated", "done"]
 
 _NO_END = 2**62
-_IS_BUSY = """
-SELECT 1 FROM run r CROSS JOIN task_run t ON t.run = r.id
-WHERE r.id = ? AND r.state != 'QUEUED' AND t.state IN ('READY', 'RUNNING', 'RETRYING') LIMIT 1
+_IS_BUSY = f"""
+SELECT 1 FROM run WHERE id = ? AND state != 'QUEUED' AND NOT {IS_WAITING} AND EXISTS (
+    SELECT 1 FROM task_run t WHERE t.run = run.id AND t.state IN ('READY', 'RUNNING', 'RETRYING')
+)
 """
 
 
@@ -70,7 +72,7 @@ class DateStates(NamedTuple):
 def read_states(
     queries: RunQueries, now: int, declarations: Declarations | None = None
 ) -> DateStates:
-    with queries.database.transaction():
+    with queries.database.snapshot():
         return _Search(queries, now, declarations or Declarations()).states()
 
 

@@ -13,6 +13,7 @@ from grampus.domain.access.visible import Visible
 from grampus.domain.schedules.needs import Need
 from grampus.domain.schedules.outdated import (
     ANY_DATE,
+    OVERRULED,
     PARTITIONS,
     UNDONE,
     Date,
@@ -127,7 +128,8 @@ def find_causes(
             found[date] = Cause(link.used, tick, ran_again=False)
     return {
         date: cause
-        if cause.used.startswith((UNDONE, PARTITIONS)) or visible.has(workflow_of(cause.used))
+        if cause.used.startswith((UNDONE, PARTITIONS, OVERRULED))
+        or visible.has(workflow_of(cause.used))
         else Cause("", date[1], cause.ran_again)
         for date, cause in sorted(found.items())
     }

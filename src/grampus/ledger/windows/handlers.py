@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.domain.schedules.window import Window
 from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.commands import FireBackfill
 from grampus.ledger.backfills.selection import LIVE
@@ -14,7 +15,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import FireTick
 from grampus.ledger.runs.date_commands import FireDate
 from grampus.ledger.runs.events import RunSubmitted
-from grampus.ledger.subject import Handlers, Subject
+from grampus.ledger.subject import Handler, Handlers, Subject
 from grampus.ledger.tick_windows import rows
 from grampus.ledger.windows.commands import (
     AcceptWindows,
@@ -50,9 +51,16 @@ def apply_with_windows(handlers: Handlers, tx: RunTransaction, command: WithWind
 def fire_with_window(
     handlers: Handlers, tx: RunTransaction, command: FireTickWindow | FireDate | FireBackfillWindow
 ) -> object:
-    before, window = len(tx.batch.events), command.window
-    tx.new_window = window
-    answer = handlers[FireTick if isinstance(command, FireTick) else FireBackfill](tx, command)
+    handler = handlers[FireTick if isinstance(command, FireTick) else FireBackfill]
+    return apply_in_window(handler, tx, command, command.window)
+
+
+def apply_in_window(
+    handler: Handler, tx: RunTransaction, command: object, window: Window
+) -> object:
+    """Gives `window` to the run that the command creates for its tick."""
+    before, tx.new_window = len(tx.batch.events), window
+    answer = handler(tx, command)
     tx.new_window = None
     for event in tx.batch.events[before:]:
         if isinstance(event, RunSubmitted) and event.tick == window.end:

@@ -1,4 +1,4 @@
-"""Starts the runs of backfills on the leader.
+"""Starts the runs of backfills and repairs on the leader.
 
 It checks all running backfills after each change of a backfill, and once a second, because other
 runs of their workflows may have ended.
@@ -11,11 +11,12 @@ from collections.abc import Sequence
 from grampus.clock import Clock
 from grampus.ledger.backfills.events import BackfillChanged
 from grampus.ledger.backfills.queries import running_backfills
-from grampus.ledger.proposer import Proposer
-from grampus.ledger.runs.events import TaskWork
+from grampus.ledger.proposer import AnyCommand, Proposer
+from grampus.ledger.runs.events import TaskWork, WorkflowApplied
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.scheduler.proposing import propose_as_leader
 from grampus.scheduler.starts.backfill_planner import BackfillPlanner
+from grampus.scheduler.starts.repair_planner import RepairPlanner
 from grampus.scheduler.wake_signal import WakeSignal
 
 #: Time between two checks in seconds, while a backfill runs and while none does.
@@ -36,10 +37,14 @@ class BackfillDriver:
         self._reads = reads
         self._clock = clock
         self._planner = BackfillPlanner()
+        self._repairs = RepairPlanner()
         self._wake = WakeSignal()
 
     def on_commit(self, index: int, events: Sequence[object]) -> None:
-        if any(isinstance(event, BackfillChanged) or _may_free_place(event) for event in events):
+        if any(
+            isinstance(event, BackfillChanged | WorkflowApplied) or _may_free_place(event)
+            for event in events
+        ):
             self._wake.set()
 
     def stop(self) -> None:
@@ -53,14 +58,25 @@ class BackfillDriver:
             self._planner.forget_others(running)
             # The list makes `any` start all of them. A generator would end at the first success.
             has_started = any([await self._start(epoch, id) for id in running])
-            if not has_started:
-                await self._wake.wait_at_most(INTERVAL_S if running else IDLE_S)
+            if not (await self._repair(epoch) or has_started):
+                is_busy = running or self._repairs.is_needed
+                await self._wake.wait_at_most(INTERVAL_S if is_busy else IDLE_S)
+
+    async def _repair(self, epoch: int) -> bool:
+        """Does the same as `_start` for all repairs."""
+        plan = self._repairs.next_commands
+        return await self._propose(
+            await self._reads.query_with_retries(plan, self._clock.now(), epoch)
+        )
 
     async def _start(self, epoch: int, id: str) -> bool:
         """Starts the runs of one backfill that can start now. Returns False if there are none."""
         commands = await self._reads.query_with_retries(
             self._planner.next_commands, self._clock.now(), epoch, id
         )
+        return await self._propose(commands)
+
+    async def _propose(self, commands: Sequence[AnyCommand]) -> bool:
         if not commands or self._wake.stopped:
             return False
         refusals = await propose_as_leader(self._proposer, commands, BUSY_RETRY_S)

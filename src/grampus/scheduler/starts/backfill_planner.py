@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cache, partial
+from typing import Any
 
 import msgspec
 
@@ -27,11 +28,12 @@ from grampus.ledger.backfills.repair_params import repair_params
 from grampus.ledger.backfills.repairs import source_in
 from grampus.ledger.backfills.rows import RUNNING
 from grampus.ledger.backfills.selection import DONE, is_wanted
+from grampus.ledger.date_states.due import DueDates
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import find_window
 from grampus.ledger.tick_windows.queries import WindowHistory, keeps_windows
 from grampus.ledger.windows.commands import FireBackfillWindow
-from grampus.scheduler.core.starts.backfills import repeat_tick, start_ticks
+from grampus.scheduler.core.starts.backfills import Params, repeat_tick, start_ticks
 from grampus.scheduler.starts.tick_calendar import has_time_zone, resolve_tick, resolve_window
 
 #: Maximum number of ticks that are considered in one step.
@@ -63,7 +65,7 @@ class BackfillPlanner:
             return []
         plan, ticks = self._plan(queries, view)
         windows = cache(partial(_window, queries, view, plan))
-        params = partial(_params, queries, view, plan, windows)
+        params: Params = partial(_params, queries, view, plan, windows)
         if view.again is not None:
             return [_with_window(repeat_tick(now, epoch, id, view.again, params), windows)]
         if view.next_tick is None:
@@ -85,7 +87,8 @@ class BackfillPlanner:
             results = read_results(queries, view.schedule, min(some), max(some))
         if plan.schedule.after and not view.is_listed:
             wanted = {tick for tick in some if is_wanted(selected, results.get(tick, 0))}
-            count, results = _check_inputs(queries, plan.schedule, some, wanted, room)
+            count, results, failing = _check_inputs(queries, plan.schedule, some, wanted, room, now)
+            params = partial(_unless_failing, failing, params)
             selected, some, more = "missing", some[:count], (*some, more)[count]
         if not some:
             return []
@@ -105,18 +108,30 @@ class BackfillPlanner:
 
 
 def _check_inputs(
-    queries: RunQueries, schedule: Schedule, ticks: Sequence[int], wanted: set[int], room: int
-) -> tuple[int, dict[int, int]]:
-    """Returns how many of a follower's next ticks can be decided now, and marks those as done that
-    get no run. A tick without its inputs gets none, and one whose inputs are coming has to wait."""
-    skipped: dict[int, int] = {}
+    queries: RunQueries,
+    schedule: Schedule,
+    ticks: Sequence[int],
+    wanted: set[int],
+    room: int,
+    now: int,
+) -> tuple[int, dict[int, int], dict[int, str]]:
+    """Returns how many of a follower's next ticks can be decided now, those that are skipped, and
+    those that fail with their reasons. A tick whose inputs are coming has to wait. It fails if they
+    are failed or missing, and is skipped if they have never been due."""
+    skipped, failing, due = dict[int, int](), dict[int, str](), DueDates(queries, now)
     for count, tick in enumerate(ticks):
-        state = read_inputs(queries, schedule, tick).state if tick in wanted else "missing"
+        state, name = read_inputs(queries, schedule, tick) if tick in wanted else ("missing", "")
         if state == "coming" or count - len(skipped) == room:
-            return count, skipped
-        if state == "missing":
+            return count, skipped, failing
+        if state == "missing" and name and due.has_due_inputs(schedule, tick):
+            failing[tick] = f"{name} hasn't succeeded for this date"
+        elif state == "missing":
             skipped[tick] = DONE
-    return len(ticks), skipped
+    return len(ticks), skipped, failing
+
+
+def _unless_failing(failing: dict[int, str], params: Params, tick: int) -> tuple[bytes | None, str]:
+    return (None, failing[tick]) if tick in failing else params(tick)
 
 
 def _window(queries: RunQueries, view: BackfillView, plan: TickPlan, tick: int) -> Window | None:
@@ -147,10 +162,16 @@ def _params(
         except ValueError as error:
             return None, storable_reason(str(error))
         return msgspec.json.encode(values), ""
-    if windows(tick) or plan.schedule.after:
-        window = windows(tick) or window_at(plan.sources, tick)
-        return resolve_window(plan.params, plan.schedule, window, view.params)
-    given = view.params
+    return params_of_tick(plan, tick, windows(tick), view.params)
+
+
+def params_of_tick(
+    plan: TickPlan, tick: int, window: Window | None, given: Mapping[str, Any]
+) -> tuple[bytes | None, str]:
+    """Does the same for a tick without an earlier run."""
+    if window or plan.schedule.after:
+        window = window or window_at(plan.sources, tick)
+        return resolve_window(plan.params, plan.schedule, window, given)
     if plan.airflow_rules and not given.get("run_id"):
         timetable = {each.name: each.default for each in plan.params if each.name == "timetable"}
         given = {**given, "run_id": backfill_run_id(tick, timetable, plan.airflow_rules)}

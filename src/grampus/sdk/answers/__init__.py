@@ -13,6 +13,7 @@ from grampus.sdk.answers.backfills import (
     BackfillPreview,
     FailedTick,
     PlannedDate,
+    RepairDate,
     RepairGroup,
 )
 from grampus.sdk.answers.backups import BackupsInfo, KeptBackup, ScrubInfo, ServerUpkeep, UpkeepInfo
@@ -267,6 +268,7 @@ __all__ = [
     "RenderedInput",
     "RenderedInputs",
     "RenewedAuthority",
+    "RepairDate",
     "RepairGroup",
     "Replica",
     "RerunPlan",

@@ -52,7 +52,8 @@ class BackfillPreview(Struct, frozen=True, kw_only=True):
     `dates`: with `only="outdated"`, the plan.
     `without_run`: followers that have no run, and only get one with `without_run="run"`.
     `notes`: what you should know before it starts.
-    `circle`: with `since`, a date whose own rerun has outdated it again, and those in between.
+    `question`: why the repair only starts with `confirmed=True`.
+    `circle`: always empty.
     """
 
     workflow: str
@@ -67,6 +68,7 @@ class BackfillPreview(Struct, frozen=True, kw_only=True):
     dates: tuple[PlannedDate, ...] = ()
     without_run: tuple[PlannedDate, ...] = ()
     notes: tuple[str, ...] = ()
+    question: str | None = None
     circle: tuple[str, ...] = ()
 
 
@@ -82,6 +84,21 @@ class FailedTick(Struct, frozen=True, kw_only=True):
     reason: str = ""
 
 
+class RepairDate(Struct, frozen=True, kw_only=True):
+    """A date that a repair has run, or has yet to run.
+
+    `state`: `WAITING`, `RUNNING`, `SUCCEEDED`, `FAILED` or `CANCELLED`.
+    `run`: the newest run that the repair has started for it, or None.
+    `cause`: why it runs, or why it hasn't succeeded.
+    """
+
+    schedule: str
+    tick: datetime
+    state: str
+    run: str | None = None
+    cause: str = ""
+
+
 class Backfill(Struct, frozen=True, kw_only=True):
     """A backfill.
 
@@ -95,6 +112,8 @@ class Backfill(Struct, frozen=True, kw_only=True):
     `cause`: the backfill or run whose dependents this one reruns, if any.
     `failures`: the first ticks that have not succeeded; only from `Backfills.show`.
     `outdated`: once it has ended, how many dates its runs have left outdated; likewise.
+    `left_behind`: once it has ended, for how many of its dates each follower has no run; likewise.
+    `dates`: the plan and progress of a repair, up to 1,000 dates; likewise.
     """
 
     id: str
@@ -127,6 +146,8 @@ class Backfill(Struct, frozen=True, kw_only=True):
     ended: datetime | None = None
     failures: list[FailedTick] = []
     outdated: int = 0
+    left_behind: dict[str, int] = {}
+    dates: tuple[RepairDate, ...] = ()
 
     @property
     def final(self) -> bool:

@@ -32,6 +32,7 @@ from grampus.domain.workflow import (
 )
 from grampus.errors import MAX_PROBLEMS, Problem
 from grampus.sdk.tracing.foreign_names import our_name
+from grampus.sdk.tracing.repair_field import repair
 from grampus.sdk.tracing.resource_fields import (
     dataset_reads,
     dataset_writes,
@@ -420,6 +421,7 @@ HEAD: dict[str, Convert] = {
     "tags": names,
     "owners": names,
     "renamed_from": text,
+    "repair": repair,
 }
 
 

@@ -13,7 +13,7 @@ import logging
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import closing, contextmanager, nullcontext
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
 from itertools import islice
 from operator import length_hint
 from pathlib import Path
@@ -273,6 +273,10 @@ class Database:
                 self._until = self.meter = None  # a limit must not interrupt the rollback, too
                 self.execute("ROLLBACK")
             raise
+
+    def snapshot(self) -> AbstractContextManager[None]:
+        """Like `transaction`, for reading only. It can be nested."""
+        return nullcontext() if self._connection.in_transaction else self.transaction()
 
     def checkpoint(self) -> bool:
         """Moves the WAL into the database file, and syncs both. Returns True if everything that was

@@ -33,11 +33,13 @@ from grampus.api.reruns.follower_ticks import describe_lacking, read_followed, w
 from grampus.api.reruns.former_ticks import describe_former_ticks, describe_repeated_days
 from grampus.api.reruns.later_writers import advise_backfill
 from grampus.api.reruns.ranges import RangePlan, plan_range
+from grampus.api.reruns.repair_plan import require_rights
+from grampus.api.reruns.repair_progress import count_left_behind, read_progress
 from grampus.api.responses import local_text, respond, run_answer
 from grampus.api.rights.held import require_not_held
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.router import may_be_heavy
-from grampus.api.routes.runs.outdated import preview_outdated, repair_outdated
+from grampus.api.routes.runs.outdated import preview_outdated, repair_of_dependents, repair_outdated
 from grampus.api.routes.runs.runs import no_workflow, not_published
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT, time_text
 from grampus.api.schemas.runs.backfills import (
@@ -86,11 +88,14 @@ from grampus.ledger.backfills.queries import (
     list_failures,
     read_results,
 )
+from grampus.ledger.backfills.repair_commands import BeginRepair
 from grampus.ledger.backfills.repairs import Repair
+from grampus.ledger.backfills.rows import REPAIR
 from grampus.ledger.backfills.selection import DONE, is_wanted
 from grampus.ledger.commands import Refusal
-from grampus.ledger.dependents.commands import RepairOutdated, WithDependents
+from grampus.ledger.dependents.commands import WithDependents
 from grampus.ledger.links.queries import count_outdated_by
+from grampus.ledger.repairs.queries import read_repair_view
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import WorkflowView
 
@@ -169,11 +174,9 @@ async def _read_request(
         _check_reverse(definition)
     if body.is_repair:
         _check_repair(definition, body)
-    elif body.dependents or body.without_run != "stop":
-        field = "dependents" if body.dependents else "without_run"
-        raise InvalidInput(
-            [Problem("needs `tasks`, `from_failure` or `only: outdated`", field=field)]
-        )
+    elif body.without_run != "stop":
+        text = "needs `tasks`, `from_failure` or `only: outdated`"
+        raise InvalidInput([Problem(text, field="without_run")])
     ticks = await asyncio.to_thread(
         ticks_of_range, schedule, body.first, body.last, backend.clock.now(), MAX_TICKS, followed
     )
@@ -326,10 +329,14 @@ async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -
 @may_be_heavy
 async def start_backfill(backend: TheBackend, rights: TheRights, body: Body) -> Response:
     id = body.id or f"bf-{run_id(backend.entropy(8))}"
-    command: StartBackfill | WithDependents | RepairOutdated
+    command: StartBackfill | WithDependents | BeginRepair
     warnings: list[str] = []
+    afterward = None
     if body.only != "outdated":
         command, warnings = await _start_command(backend, rights, body, id)
+        if body.dependents and not body.is_repair:
+            assert isinstance(command, StartBackfill)
+            afterward = await repair_of_dependents(backend, rights, body, command)
         name, now = workflow_of(body.workflow), backend.clock.now()
         for accepted in await backend.reads.query(plan_carry_over, name, now):
             unwrap_answer(await backend.propose(accepted))
@@ -339,6 +346,8 @@ async def start_backfill(backend: TheBackend, rights: TheRights, body: Body) -> 
         command = await repair_outdated(backend, rights, body, id)
     answer = unwrap_answer(await backend.propose(command))
     id, created = msgspec.convert(answer, tuple[str, bool])
+    if afterward is not None:
+        unwrap_answer(await backend.propose(msgspec.structs.replace(afterward, cause=id)))
     return _started(id, warnings, created=created)
 
 
@@ -425,18 +434,23 @@ async def get_backfills(
     description="`GET /runs?backfill=ID` has its runs.",
     responses=responses("not-found", "ambiguous-id"),
 )
+@may_be_heavy
 async def get_backfill(
     backend: TheBackend, rights: TheRights, backfill: TheBackfill
 ) -> BackfillDetails:
+    fields, visible = _fields(backfill), rights.visible
+    if backfill.selected == REPAIR:
+        fields |= await backend.reads.query(read_progress, backfill, visible, backend.clock.now())
+        failed = [x for x in fields["dates"] if x.state in ("FAILED", "CANCELLED")][:MAX_FAILURES]
+        fields["failures"] = [
+            FailedTick(tick=x.tick, run=x.run, state=x.state, reason=x.cause) for x in failed
+        ]
+        return BackfillDetails(**fields)
     failures = await backend.reads.query(list_failures, backfill.id, MAX_FAILURES)
-    outdated = 0
     if backfill.ended is not None:
-        outdated = await backend.reads.query(count_outdated_by, backfill.id, rights.visible)
-    return BackfillDetails(
-        **_fields(backfill),
-        failures=[_failed_tick(each, backfill.tz) for each in failures],
-        outdated=outdated,
-    )
+        fields["outdated"] = await backend.reads.query(count_outdated_by, backfill.id, visible)
+        fields["left_behind"] = await backend.reads.query(count_left_behind, backfill, visible)
+    return BackfillDetails(**fields, failures=[_failed_tick(x, backfill.tz) for x in failures])
 
 
 @router.post(
@@ -455,6 +469,9 @@ async def steer_backfill(
         Literal["pause", "resume", "cancel", "retry"], Path(description="What to do.")
     ],
 ) -> BackfillState:
+    if backfill.selected == REPAIR and action in ("resume", "retry"):
+        scope = (await backend.reads.query(read_repair_view, backfill.id)).scope
+        require_rights(scope.allowed, scope, rights)
     caused = await backend.reads.query(caused_by, backfill) if backfill.dependents else []
     ids = [backfill.id, *(id for id, _ in caused)]
     for id in ids if action in ("resume", "retry") else ():
@@ -487,7 +504,7 @@ def _fields(view: BackfillView) -> dict[str, Any]:
         "version": view.version,
         "state": view.state,
         "reason": view.reason,
-        "only": view.selected,
+        "only": "outdated" if view.selected == REPAIR else view.selected,
         "params": hide_passwords(view.params),
         "first": local_text(view.first, view.tz),
         "last": local_text(view.last, view.tz),

@@ -1,19 +1,27 @@
-"""Answers the requests for backfills with `only: outdated`, and accepts dates."""
+"""Answers the requests for repairs (backfills with `only: outdated`), and accepts dates."""
 
 from __future__ import annotations
 
-import asyncio
+from datetime import datetime
 from typing import Annotated
+
+from msgspec.structs import replace
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses, unwrap_answer
+from grampus.api.requests.author import author_name
 from grampus.api.requests.bodies import json_body
-from grampus.api.reruns.dataset_notes import Written, backfill_notes, find_written
+from grampus.api.reruns.acceptance import plan_acceptance
 from grampus.api.reruns.done_elsewhere import plan_done_elsewhere
-from grampus.api.reruns.latest_readers import describe_latest_readers
-from grampus.api.reruns.outdated_backfills import check_plan, describe_plan, make_repair
-from grampus.api.reruns.outdated_plan import OutdatedPlan, Wanted, plan_acceptance, plan_outdated
+from grampus.api.reruns.repair_plan import (
+    MAX_DATES,
+    Proposal,
+    propose_repair,
+    require_rights,
+    with_rights,
+)
+from grampus.api.responses import local_text
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import no_workflow
@@ -26,12 +34,13 @@ from grampus.domain.schedules.schedule_names import (
     workflow_of,
 )
 from grampus.domain.schedules.tick_range import read_range
-from grampus.domain.workflow import Task
 from grampus.errors import InvalidInput, Problem, Refused
-from grampus.ledger.dependents.commands import RepairOutdated
+from grampus.ids import BACKFILL_PREFIX, run_id_of_key
+from grampus.ledger.apply_versions import DATES_VERSION
+from grampus.ledger.backfills.commands import StartBackfill
+from grampus.ledger.backfills.repair_commands import NO_END, BeginRepair, Scope
 from grampus.ledger.links.queries import require_links
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.views import WorkflowView
 
 router = new_router("/api/v1", wait_until_current, tags=["schedules"])
@@ -42,7 +51,7 @@ _NOT_FOR_OUTDATED = ("params", "version", "reverse", "tasks", "from_failure")
 
 async def _read_wanted(
     backend: Backend, rights: Rights, body: BackfillRequest | AcceptRequest
-) -> tuple[WorkflowView, Wanted]:
+) -> tuple[WorkflowView, Scope]:
     name = workflow_of(body.workflow)
     rights.require_visible("workflow", name)
     await backend.reads.query(require_links)
@@ -52,61 +61,63 @@ async def _read_wanted(
     if is_named(body.workflow) and body.workflow not in (known := schedules_of(view.definition)):
         raise Refused(no_schedule(body.workflow, list(known) if view.definition.schedules else []))
     first, last = read_range(time_zone_of(view.definition, body.workflow), body.first, body.last)
-    return view, Wanted(body.workflow, first, last, body.dependents)
+    first, last = (first if body.first else -NO_END), (last if body.last else NO_END)
+    return view, Scope(body.workflow, first, last, body.dependents)
 
 
-async def _plan(
-    backend: Backend, rights: Rights, body: BackfillRequest
-) -> tuple[OutdatedPlan, Wanted, BackfillPreview]:
+async def _propose(backend: Backend, rights: Rights, body: BackfillRequest) -> Proposal:
     text = "can't be combined with `only: outdated`, which repeats each date as it was"
     if given := [name for name in _NOT_FOR_OUTDATED if getattr(body, name)]:
         raise InvalidInput([Problem(text, field=name) for name in given])
-    view, wanted = await _read_wanted(backend, rights, body)
-    plan = await plan_outdated(
-        backend, wanted, rights.visible, looks_ahead=body.look_ahead, since=body.since
-    )
-    left_out = [] if body.without_run == "run" else plan.drop_new()
-    obstacle = check_plan(plan, rights, wanted)
-    answer = await asyncio.to_thread(
-        describe_plan, plan, view, left_out, rights, backend.clock.now()
-    )
-    written = await backend.reads.query(_find_written, plan, rights)
-    ticks = [tick for schedule, tick in plan.dates if workflow_of(schedule) == view.name]
-    notes = answer.notes + await backend.reads.query(backfill_notes, view.name, ticks, written)
-    workflows = {view.name, *(workflow_of(schedule) for schedule, _ in plan.dates)}
-    notes += await backend.reads.query(describe_latest_readers, workflows, rights.visible)
-    return plan, wanted, answer.model_copy(update={"notes": notes, "obstacle": obstacle})
+    view, scope = await _read_wanted(backend, rights, body)
+    await require_repairs(backend)
+    asks_followers = body.dependents and body.without_run == "run"
+    scope = replace(scope, asks_followers=asks_followers, may_append=body.confirmed)
+    return await backend.reads.query(propose_repair, view, scope, rights, backend.clock.now())
 
 
-def _find_written(queries: RunQueries, plan: OutdatedPlan, rights: Rights) -> Written:
-    tasks: list[Task] = []
-    for name in {workflow_of(schedule) for schedule, _ in plan.dates}:
-        if workflow := newest_version(queries, name):
-            tasks += workflow.tasks
-    return find_written(queries, tasks, rights.visible)
+async def require_repairs(backend: Backend) -> None:
+    if not await backend.reads.query(RunQueries.has_version, DATES_VERSION):
+        raise Refused(
+            "a repair runs on the servers, and not all of them are upgraded yet. Finish the"
+            " upgrade, and try again"
+        )
 
 
 async def preview_outdated(
     backend: Backend, rights: Rights, body: BackfillRequest
 ) -> BackfillPreview:
-    return (await _plan(backend, rights, body))[2]
+    return (await _propose(backend, rights, body)).answer
 
 
 async def repair_outdated(
     backend: Backend, rights: Rights, body: BackfillRequest, id: str
-) -> RepairOutdated:
-    plan, wanted, answer = await _plan(backend, rights, body)
-    if answer.obstacle is not None:
-        raise Refused(answer.obstacle)
-    if not plan.dates:
-        raise Refused(f"no date of {body.workflow} is outdated")
-    try:
-        return await asyncio.to_thread(make_repair, backend, plan, wanted, body, id)
-    except Refused:
-        if not body.look_ahead:
-            raise
-    # It was too large for one command. The dates that are outdated already may still fit.
-    return await repair_outdated(backend, rights, body.model_copy(update={"look_ahead": False}), id)
+) -> BeginRepair:
+    scope, ticks, answer = await _propose(backend, rights, body)
+    if not ticks:
+        raise Refused(f"no date of {body.workflow} is failed, missing or outdated")
+    if answer.question is not None and not body.confirmed:
+        raise Refused(f"{answer.question} To repair them anyway, set `confirmed`")
+    return BeginRepair(
+        backend.clock.now(), id, scope, author_name(), ticks[0], ticks[-1], len(ticks),
+        body.max_parallel, body.max_failed,
+    )  # fmt: skip
+
+
+async def repair_of_dependents(
+    backend: Backend, rights: Rights, body: BackfillRequest, start: StartBackfill
+) -> BeginRepair:
+    """Returns the repair that follows a plain backfill with `dependents`. Nobody knows yet which
+    dates that changes, so the caller has to be allowed to run the whole pipeline."""
+    await require_repairs(backend)
+    scope = Scope(start.schedule, start.first, start.last, True, may_append=body.confirmed)
+    scope = await backend.reads.query(with_rights, scope, rights, ())
+    require_rights(scope.pipeline, scope, rights)
+    id = BACKFILL_PREFIX + run_id_of_key(f"dependents:{start.backfill}")  # It can be repeated.
+    return BeginRepair(
+        start.at, id, scope, start.by, start.first, start.last, 0, start.max_parallel,
+        start.max_failed, start.backfill,
+    )  # fmt: skip
 
 
 @router.post(
@@ -127,10 +138,19 @@ async def accept_outdated(
         for each in () if body.dry_run else await backend.propose(*accepted):
             unwrap_answer([each])
         return preview
-    plan, commands = await backend.reads.query(plan_acceptance, wanted, rights.visible, now)
-    check_plan(plan, rights, wanted)
+    dates, commands = await backend.reads.query(plan_acceptance, wanted, rights.visible, now)
+    require_rights({workflow_of(each.schedule) for each in dates}, wanted, rights)
     if commands and not body.dry_run:
         for each in await backend.propose(*commands):
             unwrap_answer([each])
-    answer = await asyncio.to_thread(describe_plan, plan, view, (), rights, now)
-    return answer.model_copy(update={"ticks": len(plan.dates), "runs": 0})
+    ticks = sorted((each.tick for each in dates), key=datetime.fromisoformat)
+    first, last = (ticks[0], ticks[-1]) if ticks else (local_text(now, "UTC"),) * 2
+    return BackfillPreview(
+        workflow=view.name,
+        version=view.version,
+        ticks=len(dates),
+        runs=0,
+        first=first,
+        last=last,
+        dates=dates[:MAX_DATES],
+    )

@@ -24,7 +24,7 @@ from grampus.api.schemas.workflows.explore import (
     WorkflowSearchPage,
 )
 from grampus.domain.schedules.words import describe_schedule
-from grampus.ledger.backfills.calendar import read_calendar, zone_of
+from grampus.ledger.date_states.calendar import read_calendar, zone_of
 from grampus.ledger.date_states.summary import count_by_workflow, describe_ticks
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.workflow_search import FoundWorkflow, Search, search_workflows

@@ -16,8 +16,8 @@ BackfillId = Annotated[str, Field(pattern="^bf-[a-z2-7]{12}$", examples=["bf-k3v
 Only = Literal["missing", "failed", "all", "outdated"]
 _ONLY = (
     "Which planned ticks get a run: `missing`: those that have not succeeded and have no live run;"
-    " `failed`: only those whose runs failed; `all`: every one; `outdated`: those that used"
-    " something which has run again since."
+    " `failed`: only those whose runs failed; `all`: every one; `outdated`: it is a repair,"
+    " which runs each failed, missing or outdated date once its inputs are done."
 )
 
 
@@ -78,19 +78,15 @@ class BackfillRequest(Request):
     )
     dependents: bool = Field(
         default=False,
-        description="Also rerun the runs that waited for the repaired ones or started after them,"
-        " also later ones of this workflow. Each of these workflows gets a backfill.",
+        description="Also rerun what depends on these dates, including later dates of this"
+        " workflow. With `tasks`, each workflow gets a backfill. A plain backfill is followed by a"
+        " repair, whose `cause` it is.",
     )
-    look_ahead: bool = Field(
-        default=False,
-        description="With `only: outdated`: also queue the dates that read partitions which the"
-        " repair may change. Each runs after its inputs, if it is outdated by then.",
+    confirmed: bool = Field(
+        default=False, description="Answers the `question` of a repair's preview with yes."
     )
-    since: BackfillId | None = Field(
-        default=None,
-        description="With `only: outdated`: the first backfill of the repair that this continues."
-        " The preview then looks for a `circle`.",
-    )
+    look_ahead: bool = Field(default=False, description="Has no effect.")
+    since: BackfillId | None = Field(default=None, description="Has no effect.")
     id: BackfillId | None = Field(
         default=None,
         description="Chosen by the client, so that the request can be repeated.",
@@ -164,11 +160,10 @@ class BackfillPreview(Answer):
         description="Followers that have no run, and get none without `without_run: run`.",
     )
     notes: list[str] = Field(default=[], description="What you should know before it starts.")
-    circle: list[str] = Field(
-        default=[],
-        description="With `since`: a date whose own rerun has led to outdating it again, and the"
-        " dates in between.",
+    question: str | None = Field(
+        default=None, description="Why the repair only starts if you set `confirmed`."
     )
+    circle: list[str] = Field(default=[], description="Always empty.")
 
 
 class BackfillStarted(Answer):
@@ -238,10 +233,28 @@ class FailedTick(Answer):
     reason: str
 
 
+class RepairDate(Answer):
+    """A date that a repair has run, or has yet to run."""
+
+    schedule: str = Field(description="A workflow, or the full name of one of its schedules.")
+    tick: str = Field(description="In the time zone of the schedule.")
+    state: Literal["WAITING", "RUNNING", "SUCCEEDED", "FAILED", "CANCELLED"]
+    run: str | None = Field(description="The newest run that the repair has started for it.")
+    cause: str = Field(description="Why it runs, or why it hasn't succeeded.")
+
+
 class BackfillDetails(BackfillAnswer):
     failures: list[FailedTick] = Field(description="The first ticks that have not succeeded.")
     outdated: int = Field(
         default=0, description="Once it has ended: how many dates its runs have left outdated."
+    )
+    dates: list[RepairDate] = Field(
+        default=[], description="The plan and progress of a repair, up to 1,000 dates."
+    )
+    left_behind: dict[str, int] = Field(
+        default={},
+        description="Once it has ended: each follower that has no run for some of its newest 1,000"
+        " dates, with their number.",
     )
 
 

@@ -140,4 +140,6 @@ def find_dated_writer(
 def is_repair_of_outdated(db: Database, top: str) -> bool:
     """Such a run brings no correction from outside that a later date would have to fetch."""
     sql = "SELECT 1 FROM run_tick t JOIN backfill b ON b.id = t.backfill WHERE run = ?"
-    return db.one(f"{sql} AND b.selected = 'outdated'", (top,)) is not None
+    is_listed = db.one(f"{sql} AND b.selected = 'outdated'", (top,))  # From before the upgrade.
+    sql = "SELECT 1 FROM repair_date WHERE run = ? AND was = 'outdated'"
+    return bool(is_listed or db.one(sql, (top,)))

@@ -17,13 +17,14 @@ from grampus.errors import InvalidInput, Problem
 from grampus.sdk.checkout.mistyped_patterns import mistyped_patterns
 from grampus.sdk.checkout.project_format import describe_other_format
 from grampus.sdk.loading.yaml.nodes import read_documents
+from grampus.sdk.tracing.repair_field import repair
 from grampus.system.project_root import PROJECT_FILE
 from grampus.system.text_files import decode_text, display_path
 
 _SIZE_LIMIT = 1024 * 1024
 _FIELDS = (
     "project", "format", "reuse", "workflows", "exclude", "parts", "scratch", "pools",
-    "alerts",
+    "alerts", "repair",
 )  # fmt: skip
 #: The fields of an alert rule, which are the options of `grampus alert add`, and their names in
 #: the API.
@@ -112,6 +113,11 @@ def _check(fields: dict[str, Any]) -> Iterator[Problem]:
     if (reuse := fields.get("reuse", False)) is not False and reuse != "run":
         allowed = "run or false; only a task can have true"
         yield Problem("cannot be used", field="reuse", found=repr(reuse), allowed=allowed)
+    try:
+        repair(fields.get("repair", "manual"))
+    except ValueError as error:
+        found = repr(fields["repair"])
+        yield Problem("cannot be used", field="repair", found=found, allowed=str(error))
     for field in ("workflows", "exclude", "parts", "scratch"):
         for path in _listed(fields.get(field, [])):
             if not isinstance(path, str) or not path or "\0" in path:

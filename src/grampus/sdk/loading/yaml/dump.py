@@ -202,6 +202,9 @@ def _workflow(workflow: Workflow) -> dict[str, Any]:
         }
     if workflow.deadline is not None:
         top["deadline"] = _changed(workflow.deadline, Deadline())
+    if workflow.repair is not None:
+        within, parallel = format_duration(workflow.repair.within), workflow.repair.max_parallel
+        top["repair"] = {"within": within, "max_parallel": parallel}
     if workflow.notify:
         top["notify"] = [{"on": list(rule.on), "to": rule.to} for rule in workflow.notify]
     if workflow.params:

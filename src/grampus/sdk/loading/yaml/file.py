@@ -57,6 +57,7 @@ from grampus.sdk.tracing.field_reader import (
     task_fields,
     text,
 )
+from grampus.sdk.tracing.repair_field import project_repair
 from grampus.sdk.tracing.requirements import default_requires, read_requires, with_default
 from grampus.sdk.tracing.reuse_default import project_reuse, workflow_reuse
 from grampus.sdk.tracing.schedule_fields import read_schedules
@@ -257,6 +258,8 @@ def _read_workflow(
         )
         listed = {}
     timing = read_schedules(reader, raw.get("schedule"))
+    if timing.schedule or timing.schedules:
+        raw.setdefault("repair", project_repair(folder))
     workflow = Workflow(
         name=raw.get("workflow", "unnamed"),
         tasks=tuple(

@@ -63,6 +63,7 @@ def workflow_schema() -> dict[str, Any]:
         defaults=_fields("task", SECTION_FIELDS["defaults"], **options),
         deadline=_fields("deadline", DEADLINE),
         reuse={"enum": ["run", False, None]},
+        repair={"type": ["string", "object", "null"]},
         on_failure={"enum": [*get_args(OnFailure), None]},
         overlap={"enum": [*get_args(Overlap), None]},
     )

@@ -1,6 +1,5 @@
 """One repair gives dates that are linked by partitions the same values as computing them afresh."""
 
-from collections import Counter
 from functools import cache
 
 import pytest
@@ -9,9 +8,9 @@ from hypothesis import strategies as st
 
 from grampus.api.reruns.latest_readers import describe_latest_readers
 from grampus.domain.access.visible import ALL_NAMES
-from grampus.domain.schedules.date_flow import DateFlow, Output
-from grampus.domain.schedules.outdated import ANY_DATE, Link
+from grampus.domain.workflow import Schedule
 from grampus.ledger.links.queries import find_repair_starts
+from grampus.ledger.repairs.plan import MAX_RUNS
 from tests.support.examples import examples
 from tests.support.worlds.repair_site import RepairSite, part
 from tests.support.worlds.table_site import reads
@@ -58,16 +57,15 @@ def test_each_date_gets_its_rows_in_one_run_at_most(flows, corrections, max_para
 
     raw = dict.fromkeys(DAYS, 1)
     before, after = model(raw), model(raw | corrections)
-    with pytest.MonkeyPatch.context() as patch:
-        site = RepairSite(patch, rounded)
-        site.correct("raw", raw)
-        for name, (inputs, waits_for) in flows.items():
-            site.add(name, *inputs, waits_for=waits_for)
-            site.fill(name, DAYS)
-        assert site.outdated() == []
-        site.correct("raw", corrections)
-        for name in find_repair_starts(site.queries(), "sales", ALL_NAMES):
-            assert site.repair(name, max_parallel=max_parallel) == []
+    site = RepairSite(rounded)
+    site.correct("raw", raw)
+    for name, (inputs, waits_for) in flows.items():
+        site.add(name, *inputs, waits_for=waits_for)
+        site.fill(name, DAYS)
+    assert site.outdated() == []
+    site.correct("raw", corrections)
+    for name in find_repair_starts(site.queries(), "sales", ALL_NAMES):
+        assert site.repair(name, max_parallel=max_parallel).state == "SUCCEEDED"
 
     assert site.table() == {part(*date): str(value) for date, value in after.items()}
     assert site.outdated() == []
@@ -78,12 +76,11 @@ def test_each_date_gets_its_rows_in_one_run_at_most(flows, corrections, max_para
             if (waits_for, day) in needed or any(before.get(x) != after.get(x) for x in used):
                 needed.append((name, day))
     assert sorted(site.ran if needed else ()) == needed
-    assert len(site.rounds) <= 1
 
 
 @pytest.fixture
-def site(monkeypatch):
-    site = RepairSite(monkeypatch, total)
+def site():
+    site = RepairSite(total)
     site.correct("raw", dict.fromkeys(DAYS, 1))
     return site
 
@@ -96,13 +93,15 @@ def with_balance(site):
 
 
 @pytest.mark.parametrize("dependents", [False, True])
-def test_it_stays_within_its_scope(site, dependents):
+def test_it_only_goes_beyond_its_range_for_dependents(site, dependents):
     with_balance(site)
-    site.correct("raw", {11: 5, 12: 5})
-    assert site.repair("balance", 12, 13, dependents) == []
-    reports = [("report", 12), ("report", 13), ("report", 14)] * dependents
-    assert sorted(site.ran) == [("balance", 12), ("balance", 13), *reports]
-    assert {("balance", 11), ("balance", 14)} <= set(site.outdated())
+    site.correct("raw", {12: 5, 15: 5})
+    assert site.repair("balance", 12, 13, dependents).state == "SUCCEEDED"
+    if dependents:
+        assert (len(site.ran), site.outdated()) == (8, [])
+    else:
+        assert site.ran == [("balance", 12), ("balance", 13)]
+        assert {("balance", 14), ("balance", 15)} <= set(site.outdated())
 
 
 def test_later_dependents_are_left_alone_unless_they_read_the_range(site):
@@ -120,26 +119,23 @@ def test_a_failure_leaves_the_dates_after_it_for_the_next_repair(site):
     with_balance(site)
     site.correct("raw", {11: 5, 14: 5})
     site.compute = lambda name, day, values: None if day == 13 else sum(values)
-    site.repair("balance")
+    assert site.repair("balance").state == "FAILED"
     assert sorted(site.ran) == [("balance", day) for day in (11, 12, 13)] + [
         ("report", day) for day in (11, 12)
     ]
-    assert Counter((x.state, x.failed) for x in site.backfills()) == Counter(
-        [("FAILED", 1), ("SUCCEEDED", 0)]
-    )
     site.compute = total
     site.repair("balance")
     assert (site.table()[part("balance", 15)], site.outdated()) == ("13", [])
 
 
-def test_a_date_that_comes_up_twice_is_no_circle(monkeypatch):
-    site = RepairSite(monkeypatch, total)
+def test_dates_that_read_later_ones_run_newest_first():
+    site = RepairSite(total)
     site.correct("raw", dict.fromkeys(DAYS, 1))
     site.add("rest", ("raw", 0), ("rest", -1))
     site.fill("rest", reversed(DAYS))
     site.correct("raw", {12: 5, 14: 5})
-    assert site.repair("rest") == []
-    assert site.ran.count(("rest", 12)) == 2
+    assert site.repair("rest").state == "SUCCEEDED"
+    assert site.ran == [("rest", day) for day in (14, 13, 12, 11)]
     assert (site.table()[part("rest", 11)], site.outdated()) == ("13", [])
 
 
@@ -150,8 +146,8 @@ def test_two_workflows_that_change_each_other_are_a_circle(site, waits_for):
     site.compute = lambda *_: len(site.log)
     site.fill("a", [11])
     site.fill("b", [11])
-    assert sorted(site.repair("a")) == [("a", 11), ("b", 11)]
-    assert len(site.ran) <= 3
+    assert site.repair("a").state == "FAILED"
+    assert site.ran.count(("a", 11)) == MAX_RUNS
 
 
 def test_workflows_that_read_each_other_are_no_circle_if_one_changes_nothing(site):
@@ -161,17 +157,7 @@ def test_workflows_that_read_each_other_are_no_circle_if_one_changes_nothing(sit
     site.fill("a", [11])
     site.fill("b", [11])
     site.correct("raw", {11: 5})
-    assert (site.repair("a"), site.outdated()) == ([], [])
-
-
-@pytest.mark.parametrize("selector", ["m=1", "m=1/d=2", "m=*/d=2", "*"])
-@pytest.mark.parametrize(("first", "is_reached"), [(ANY_DATE, True), (2, True), (1, False)])
-def test_a_write_reaches_the_readers_that_it_concerns(selector, first, is_reached):
-    link = Link("report", 1, "report", "read", f"#t/{selector}", first, first)
-    others = [link._replace(tick=7, used=used) for used in ("#t/m=11", "#t/m=*/d=3", "#tt/*")]
-    flow = DateFlow([link, *others], [Output(2, "load", "#t/m=1/d=2", "run")])
-    assert flow.follow([("load", 2)])[1] == [link] * is_reached
-    assert flow.writers_first(link, {("load", 2)}) == ({("load", 2)} if is_reached else set())
+    assert (site.repair("a").state, site.outdated()) == ("SUCCEEDED", [])
 
 
 def test_a_plan_points_out_readers_of_the_latest(site):
@@ -181,10 +167,14 @@ def test_a_plan_points_out_readers_of_the_latest(site):
     (text,) = describe_latest_readers(site.queries(), ["load"], ALL_NAMES)
     assert text.startswith("train reads sales@latest in fit, so ")
     assert "never outdates" in text
+    follows = Schedule(after=("load",))
+    site.publish("train", reads(name="fit", dataset="sales@latest"), schedule=follows)
+    (text,) = describe_latest_readers(site.queries(), ["load"], ALL_NAMES)
+    assert "never outdates" not in text
 
 
-def test_earlier_dependents_count_if_they_read_the_range(monkeypatch):
-    site = RepairSite(monkeypatch, lambda workflow, day, values: sum(values))
+def test_earlier_dependents_count_if_they_read_the_range():
+    site = RepairSite(lambda workflow, day, values: sum(values))
     site.add("load", ("source", 0))
     site.add("report", ("load", -1), ("load", 0), ("load", 1))
     site.correct("source", dict.fromkeys(range(1, 9), 1))

@@ -1,0 +1,1 @@
+"""Repairs failed, missing and outdated dates, each once its inputs are done."""

@@ -1,0 +1,53 @@
+"""Finds the unfinished dates that a repair is about."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+
+from grampus.domain.schedules.outdated import Date, reach
+from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.ledger.backfills.repair_commands import NO_END, Scope
+from grampus.ledger.date_states.states import DateState
+from grampus.ledger.date_states.users import DateUsers
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.succeeded_ticks.tick_links import names_of
+
+
+def users_by_input(dates: Mapping[Date, DateState]) -> dict[Date, list[Date]]:
+    users = defaultdict[Date, list[Date]](list)
+    for date, state in dates.items():
+        for each in state.waits_for:
+            users[each].append(date)
+    return users
+
+
+def choose_dates(queries: RunQueries, dates: Mapping[Date, DateState], scope: Scope) -> set[Date]:
+    """Returns the scope's own dates, and with `dependents` those that depend on them."""
+    own = set(filter(scope.covers, dates))
+    if not scope.dependents:
+        return own
+    pipeline = set(scope.pipeline)
+    if (scope.first, scope.last) == (-NO_END, NO_END):
+        return own | {date for date in dates if workflow_of(date[0]) in pipeline}
+    starts = {date for date in dates if scope.first <= date[1] <= scope.last}
+    starts = {date for date in starts if workflow_of(date[0]) in pipeline}
+    found = reach(own | starts | users_of_range(queries, scope), users_by_input(dates))
+    return own | {date for date in found & dates.keys() if workflow_of(date[0]) in pipeline}
+
+
+def users_of_range(queries: RunQueries, scope: Scope) -> set[Date]:
+    """Returns all that has used the range, directly or not, such as later trailing windows."""
+    db, users = queries.database, DateUsers(queries)
+    sql = "SELECT tick FROM data WHERE name = ? AND tick BETWEEN ? AND ?"
+    rows = db.query(sql, (workflow_of(scope.name), scope.first, scope.last))
+    todo = [(scope.name, tick) for (tick,) in rows]
+    found = set(todo)
+    while todo:
+        schedule, tick = date = todo.pop()
+        names = names_of(db, workflow_of(schedule))
+        waiting = [user for name in names for user in users.of_success(name, tick)]
+        new = {user.date for user in (*waiting, *users.of_parts(date, users.written(date)))} - found
+        found |= new
+        todo += new
+    return found
