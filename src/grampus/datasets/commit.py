@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import stat
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import closing
@@ -26,6 +27,7 @@ from grampus.datasets.repacking import pack_bytes
 from grampus.datasets.scans import Scan
 from grampus.datasets.worker_notes import WorkerNotes
 from grampus.domain.datasets.formats import FIRST_FORMAT, NEW_FORMAT_BLOB, NEWEST_FORMAT, Extension
+from grampus.domain.datasets.partitions import DATA_BYTES
 from grampus.domain.datasets.versions import MAX_BLOBS, Change, Content, pack_hashes
 from grampus.domain.run import INLINE_LIMIT
 from grampus.errors import TooLarge, UsageError
@@ -33,6 +35,8 @@ from grampus.ids import content_hash
 
 #: Times that are closer than this count as equal, because some disks round them.
 _SAME_TIME_NS = 1_000_000
+#: A UUID in the name of a file, with or without dashes, as pandas, Spark and DuckDB write them.
+_RANDOM = re.compile(rb"(?<![0-9a-f])[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}(?![0-9a-f]|.*/)")
 
 
 class Committed(NamedTuple):
@@ -179,7 +183,10 @@ def _is_same(
     return True
 
 
-def _fingerprint(top: bytes, listing: Sequence[Found], entries: Sequence[Entry]) -> bytes:
+def _fingerprint(
+    top: bytes, listing: Sequence[Found], entries: Sequence[Entry], *, is_partition: bool
+) -> bytes:
+    """The first DATA_BYTES of a partition's also ignore the random parts of its files' names."""
     files, replaced = [], {}
     for found, entry in zip(listing, entries, strict=True):
         if entry.is_replaced_list:  # It decides which deployed files a task sees.
@@ -187,7 +194,12 @@ def _fingerprint(top: bytes, listing: Sequence[Found], entries: Sequence[Entry])
                 replaced = WorkerNotes.decode(file.read(0, entry.size)).replaced
         else:
             files.append(replace(entry, mtime_ns=0))
-    return sha256(msgspec.msgpack.encode((files, replaced))).digest()
+    exact = sha256(msgspec.msgpack.encode((files, replaced))).digest()
+    if not (is_partition and any(_RANDOM.search(each.path) for each in files)):
+        return exact
+    unnamed = (replace(each, path=_RANDOM.sub(b"/", each.path)) for each in files)
+    data = sha256(msgspec.msgpack.encode((sorted(map(msgspec.msgpack.encode, unnamed)), replaced)))
+    return data.digest()[:DATA_BYTES] + exact[DATA_BYTES:]
 
 
 def _store_version(
@@ -235,7 +247,7 @@ def _store_version(
     extension = None
     if itself is not None:
         compressed = {n: pack.compressed for n, pack in sorted(packs.items()) if pack.compressed}
-        fingerprint = _fingerprint(top, listing, entries)
+        fingerprint = _fingerprint(top, listing, entries, is_partition=as_partition is not None)
         extension = Extension(fingerprint, itself.mode, itself.mtime_ns, compressed)
     root, pieces = write_index(placed, packs, inline, extension)
     blobs = {pack.hash for pack in packs.values()}

@@ -139,8 +139,8 @@ def _notes_on_others(written: Written, empty: Collection[str] = ()) -> list[str]
             notes.append(f"This replaces the partitions that it writes in dataset {name}.")
         elif name not in empty:
             notes.append(
-                f"This builds on its partitions of dataset {name}, so a task that appends adds its"
-                " rows to those that are there, unless it has `replace: true`."
+                f"This builds on its partitions of dataset {name}. A date starts without its own"
+                " earlier rows, unless it writes @latest."
             )
     return notes[:_MAX_NOTES]
 

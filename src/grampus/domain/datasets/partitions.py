@@ -21,6 +21,8 @@ MAX_STAGED_AT_ONCE = 100
 MAX_SMALL_PARTS, MAX_SMALL_BYTES = 100, 512 * 1024
 #: How many parts it can read with one, and the most bytes of each.
 MAX_READ_AT_ONCE, SMALL_PART_BYTES = 50, 64 * 1024
+#: How many bytes of a fingerprint stay the same if only the random parts of names differ.
+DATA_BYTES = 16
 
 
 class Partition(Struct, frozen=True, array_like=True):
@@ -32,7 +34,8 @@ class Partition(Struct, frozen=True, array_like=True):
     hash: Annotated[str, Meta(max_length=64)]
     size: Count
     files: Count
-    #: A hash of the files that ignores their times. It decides whether the data has changed.
+    #: A hash of the files that ignores their times. Its first DATA_BYTES decide whether the data
+    #: has changed. A cache needs all of it, because a result may contain the names of files.
     fingerprint: Annotated[bytes, Meta(max_length=32)]
 
     @property

@@ -9,6 +9,7 @@ import msgspec
 from grampus.domain.datasets.layers import NO_DATE, Layer, Stack, stack_from_history
 from grampus.domain.datasets.partition_names import name_ranges, with_parents
 from grampus.domain.datasets.partition_states import PartitionState
+from grampus.domain.datasets.partitions import DATA_BYTES
 from grampus.ledger.runs.dataset_rows import latest_key, outer_line
 from grampus.ledger.runs.partition_rows import as_json, read_content_ids, read_shape
 from grampus.storage.sqlite import Database
@@ -27,9 +28,9 @@ SELECT json_group_array(json_array(p.part, {", ".join(f"p.{x}" for x in Partitio
 FROM json_each(?2) j CROSS JOIN dataset_partition p INDEXED BY sqlite_autoindex_dataset_partition_1
 ON p.name = ?1 AND p.line = '' AND p.part = j.value WHERE p.first >= ?3
 """
-_FILES = """
-SELECT json_group_object(id, json_array(hex(fingerprint), size)) FROM partition_content
-WHERE id IN (SELECT value FROM json_each(?))
+_FILES = f"""
+SELECT json_group_object(id, json_array(hex(substr(fingerprint, 1, {DATA_BYTES})), size))
+FROM partition_content WHERE id IN (SELECT value FROM json_each(?))
 """
 _WITHIN = """
 SELECT DISTINCT w.part FROM json_each(?3) r CROSS JOIN partition_write w

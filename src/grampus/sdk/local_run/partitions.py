@@ -6,8 +6,10 @@ import os
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from itertools import chain
 from pathlib import Path
 
+from grampus.domain.datasets.emptying import describe_emptied
 from grampus.datasets.named_folders import all_at, is_folder, name_some, split_folder
 from grampus.datasets.partition_layout import Layout, Writer, list_tree, plan_layout
 from grampus.domain.datasets.missing_partitions import describe_lack, describe_unmatched
@@ -109,6 +111,7 @@ class LocalPartitions:
         mine = [all_at(writer.depth)] if self._takes_all else self.selectors
         named, others = split_folder(self._folder, mine)
         hidden = [] if self._takes_all else others
+        filled = [path for path in named if _has_data(self._folder / path)]
         try:
             self.aside.take(named + others if writer.replaces else hidden)
             has_succeeded = False
@@ -120,6 +123,7 @@ class LocalPartitions:
                 raise
             finally:
                 if has_succeeded:
+                    self._check_emptying(writer, filled)
                     self._accept(writer, named, own)
                 else:
                     self._reject(writer)
@@ -136,6 +140,14 @@ class LocalPartitions:
             return plan_layout(list_tree(self._folder), writer, set(map(name_of, before)))
         except (UsageError, TooLarge) as error:
             raise TaskFailure(f"the dataset {self.use.dataset} can't be saved: {error}") from None
+
+    def _check_emptying(self, writer: Writer, filled: list[str]) -> None:
+        """`filled` has those of its paths that had data. What it has replaced comes back."""
+        if writer.adds_only:
+            filled = [path for path in filled if (self._folder / path).exists()]
+        if filled and not self.use.allows_empty and not _has_data(self._folder):
+            self._reject(writer)
+            raise TaskFailure(describe_emptied(self.use.dataset, filled if self.selectors else ()))
 
     def _accept(self, writer: Writer, before: list[str], own: Collection[str]) -> None:
         replaced = before if writer.replaces else []
@@ -167,3 +179,7 @@ class LocalPartitions:
             is_empty = os.path.isdir(full := self._folder / path) and not os.listdir(full)
             remove = delete if is_empty or is_hidden(full.name) else self.aside.keep
             remove(self._folder, path)
+
+
+def _has_data(path: Path) -> bool:
+    return any(each.is_file() and each.stat().st_size for each in chain([path], path.rglob("*")))

@@ -12,6 +12,7 @@ import msgspec
 
 from grampus.domain.datasets.partition_names import LOOSE, MAX_PARTITIONS, depth_of, have_other_keys
 from grampus.domain.datasets.partition_states import ABSENT
+from grampus.domain.datasets.partitions import DATA_BYTES
 from grampus.domain.datasets.versions import Content
 from grampus.ids import content_hash
 from grampus.ledger.apply_versions import DATES_VERSION
@@ -59,6 +60,7 @@ from grampus.storage.sqlite import Database
 #: The ID of each partition's new content, or ABSENT.
 Changes = Mapping[str, int]
 
+_FINGERPRINT_BYTES = 32
 _BEFORE = f"""
 SELECT json_group_object(
     p.part, json_array(p.content, coalesce(p.date, 0), coalesce(p.concerns, 0))
@@ -67,8 +69,10 @@ FROM json_each(?4) j CROSS JOIN dataset_partition p INDEXED BY sqlite_autoindex_
 ON p.name = ?1 AND p.line = ?2 AND p.part = j.value WHERE {IN_VERSION}
 """
 _CONTENTS = """
-SELECT json_group_object(id, json_array(hash || path, hex(fingerprint), size, files))
-FROM partition_content WHERE id IN (SELECT value FROM json_each(?))
+SELECT json_group_object(
+    id, json_array(hash || path, hex(substr(fingerprint, 1, ?2)), size, files)
+)
+FROM partition_content WHERE id IN (SELECT value FROM json_each(?1))
 """
 _NEWEST_NAME = """
 SELECT part FROM dataset_partition INDEXED BY dataset_partition_by_first
@@ -184,7 +188,8 @@ def _count_added(before: Mapping[str, object], changes: Changes) -> int:
 
 def _compare(db: Database, before: Mapping[str, list[int]], changes: Changes) -> list[_Difference]:
     ids = as_json([*changes.values(), *(id for id, _, _ in before.values())])
-    contents = msgspec.json.decode(db.value(_CONTENTS, (ids,)), type=dict[int, _Files])
+    length = _FINGERPRINT_BYTES if knows_earlier_rules(db) else DATA_BYTES
+    contents = msgspec.json.decode(db.value(_CONTENTS, (ids, length)), type=dict[int, _Files])
     contents[ABSENT] = _Files()
     differences = []
     for part, id in changes.items():
