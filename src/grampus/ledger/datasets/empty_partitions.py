@@ -95,7 +95,7 @@ def _describe_restart(queries: RunQueries, reader: Reader, read: PartitionRead) 
         return ""
     dataset = read.key.name
     return (
-        f"it would start again from nothing: {dataset} has no {listed(read.selectors)}, although"
+        f"it would start again from nothing: {dataset} has no {listed([*read.selectors])}, although"
         f" it has {max(earlier, key=date_of)}. If a date is missing, backfill it. If the schedule"
         " leaves out days, read `tick.start.date`, which is the previous tick's. If some days have"
         " no data, read a window such as `tick.yesterday | trailing('7d')` and use its newest"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache, partial
 from typing import Literal, NamedTuple
 
@@ -21,7 +21,6 @@ from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.queries.work.waits import OpenWait, read_waits
 from grampus.scheduler.core.starts.awaited import WaitKey
 from grampus.scheduler.starts.tick_calendar import has_time_zone
-from grampus.scheduler.work.date_waits import DateWaits
 
 #: Reason of a wait that continues, because this machine cannot compute whether it is over.
 UNKNOWN_TIME_ZONE = "for a leader that knows the time zone: update tzdata on the servers"
@@ -51,20 +50,22 @@ def look_at_workflows(queries: RunQueries, keys: Sequence[WaitKey], now: int) ->
         def outdated(need: Need) -> int | None:
             return first_outdated(search(), need) if has_links(queries.database, need) else None
 
-        dates = DateWaits(queries, now)
-        return [
-            _look_at_dates(dates, wait)
-            if wait.is_for_dates
-            else _look(queries, wait, now, outdated)
-            for wait in read_waits(queries, keys)
-        ]
+        waits = read_waits(queries, keys)
+        found = [_look(queries, x, now, outdated) for x in waits if not x.is_for_dates]
+        if readers := [each for each in waits if each.is_for_dates]:
+            found += _look_at_dates(queries, readers, now)
+        return found
 
 
-def _look_at_dates(dates: DateWaits, wait: OpenWait) -> Looked:
-    outcome, reason, due, watched = dates.look(wait)
-    decision = WaitDecision(wait.run, wait.index, wait.opened, outcome, reason, due)
-    is_new = outcome != "later" or (wait.due, wait.reason) != (due, reason)
-    return Looked(decision, is_new, "", "", others=watched)
+def _look_at_dates(queries: RunQueries, waits: Sequence[OpenWait], now: int) -> Iterator[Looked]:
+    from grampus.scheduler.work.date_waits import DateWaits  # Only readers of partitions need it.
+
+    dates = DateWaits(queries, now)
+    for wait in waits:
+        outcome, reason, due, watched = dates.look(wait)
+        decision = WaitDecision(wait.run, wait.index, wait.opened, outcome, reason, due)
+        is_new = outcome != "later" or (wait.due, wait.reason) != (due, reason)
+        yield Looked(decision, is_new, "", "", others=watched)
 
 
 def _look(queries: RunQueries, wait: OpenWait, now: int, outdated: _FirstOutdated) -> Looked:
