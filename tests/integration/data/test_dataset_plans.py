@@ -108,4 +108,4 @@ def test_a_backfill_of_partitions_says_whether_it_replaces_them(node, grampus):
     assert "replaces the partitions" in plan(replaces=True)
     assert "appends" not in plan(replaces=False)  # The dataset is still empty.
     finish(node)
-    assert "unless it has `replace" in plan(replaces=False)
+    assert "without its own earlier rows" in plan(replaces=False)

@@ -84,13 +84,13 @@ def test_plan_and_run_warn_of_what_a_reader_may_miss(site, cause):
 
 
 @pytest.mark.parametrize("name", ["shop", "shop@latest"])
-def test_a_writer_warns_if_another_date_has_come_between(site, name):
+def test_a_writer_fails_if_another_date_has_come_between(site, name):
     site.publish("w", writer(), writer("clean", name, after=("load",)))
     monday = play(site, "w", 1, "monday", FAILED)
     play(site, "w", 2, "raw", "tuesday")
-    texts = retry(site, monday), str(site.warnings(monday))
+    texts = retry(site, monday), str(site.given(monday))
     assert ["--from load." in text for text in texts] == [name == "shop"] * 2
-    assert site.given(monday) == ["tuesday"]
+    assert name == "shop" or site.given(monday) == ["tuesday"]
     site.end(monday, state=FAILED)
     assert retry(site, monday, "load") == ""
 

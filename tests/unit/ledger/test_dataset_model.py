@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from contextlib import suppress
 from copy import deepcopy
 
 import pytest
@@ -25,6 +26,10 @@ YEARLY = Schedule(cron="0 0 1 1 *")
 STALE, OF_SUB_RUN = "read it. If this task relies", "its sub-run has warnings"
 REPLACED_DRAFT = "it started over, without"
 KINDS = "append", "append", "replace", "keep", "read", "read", "read"
+
+
+class TooLateError(Exception):
+    """A repeated writer was refused, as it should be. The oracle can't go on from there."""
 
 
 class History:
@@ -196,7 +201,11 @@ class History:
         if label == "main":
             self.drive(key, order.run)
             return
-        rows = " ".join(self.site.given_to(key)).split()
+        if isinstance(given := self.site.given_to(key), str):
+            assert date in self.failed
+            assert "another run has written" in given
+            raise TooLateError
+        rows = " ".join(given).split()
         step = next((each for each in self.program if each.name == label), None)
         self.seen[key] = step, date, rows
         if label == "newest":
@@ -329,9 +338,14 @@ SEEDS = range(examples(SEEDS_OF_CI))
 MORE_SEEDS = [pytest.param(seed, marks=pytest.mark.more_seeds) for seed in SEEDS[SEEDS_OF_CI:]]
 
 
+def play(seed):
+    with suppress(TooLateError):
+        History(seed).play()
+
+
 @pytest.mark.parametrize("seed", [*SEEDS[:SEEDS_OF_CI], *MORE_SEEDS])
 def test_each_task_sees_what_plain_python_would_show_it(seed):
-    History(seed).play()
+    play(seed)
 
 
 #: For each rule: one of `SEEDS` that needs it, the function below `grampus.ledger` that carries it
@@ -364,4 +378,4 @@ def test_the_model_fails_without_a_rule(rule, monkeypatch):
     monkeypatch.setattr(f"grampus.ledger.{function}", replacement)
     monkeypatch.setattr("grampus.ledger.runs.graph_cache._shared", {})  # Graphs cache their order.
     with pytest.raises(AssertionError):
-        [History(each).play() for each in (seed, *SEEDS)]
+        [play(each) for each in (seed, *SEEDS)]

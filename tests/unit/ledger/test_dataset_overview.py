@@ -170,4 +170,7 @@ def test_an_earlier_failure_counts_until_its_date_is_done(partition, atomic):
     run_day(2)
     assert states(site) == {"a": "failed" if "tick" in partition else "current"}
     run_day(1)
+    if partition != "day={{ tick.date }}":  # The next date has built on what was there before.
+        assert states(site) == {"a": "outdated"}
+        run_day(2)
     assert states(site) == {"a": "current"}

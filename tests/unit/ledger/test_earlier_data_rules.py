@@ -295,7 +295,8 @@ def test_conditions_name_the_affected_workflows_until_they_are_published_again(s
     assert list_earlier_users(site.queries(), ["new", "report"]) == ["report"]
     found = {x: judge_earlier(site.queries(), x) for x in names}
     assert {
-        name: x and (x.severity, x.cause.partition(", and ")[2]) for name, x in found.items()
+        name: x and (x.severity, x.cause.partition(", and ")[2].partition(". Also")[0])
+        for name, x in found.items()
     } == {
         "by_hand": (
             "warning",

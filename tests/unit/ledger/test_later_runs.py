@@ -1,4 +1,4 @@
-"""A retry warns if a later run has succeeded for its date or its group."""
+"""A retry warns if a later run has succeeded for its group, or before the raise for its date."""
 
 import pytest
 
@@ -13,7 +13,7 @@ FAILED, SUCCEEDED = AttemptState.FAILED, AttemptState.SUCCEEDED
 
 
 def with_load():
-    site = Site()
+    site = Site(version=14)
     site.publish("load", Task("it", Shell("true")))
     return site
 

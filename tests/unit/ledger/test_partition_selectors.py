@@ -72,7 +72,7 @@ def test_keys_become_entries_that_need_a_new_worker(tmp_path, fields, key, parti
         ("reads: {'s/{{ tick.date | trailing(7) }}': in}", "such as '7d'"),
         ("reads: {'s/{{ tick.date | through }}': in}", "missing a required argument"),
         ("reads: {'s/{% if true %}a{% endif %}': in}", "insert a list"),
-        ("writes: {'s/y={{ tick.year }}/*': out}", "is a pattern"),
+        ("writes: {'s/y={{ tick.year }}/d=1*': out}", "is a pattern"),
         ("writes: {s/*: out, s/a: out}", "is a pattern"),
         ("writes: {s/_tmp: out}", "hidden"),
         ("writes: {s/c=a b: out, s/c=a%20b: out}", "named twice"),

@@ -294,13 +294,13 @@ def test_a_reused_reader_stays_outdated_after_its_correction_expires(site, selec
     assert site.outdated() == []
 
 
-def test_undoing_one_date_outdates_the_parallel_dates_that_go_back_with_it(site):
+def test_undoing_one_date_leaves_the_parallel_dates(site):
     runs = dict(enumerate(site.backfill("load", [1, 2, 3]), 1))
     site.lead()
     for date in (3, 2, 1):
         site.succeed(site.attempt_of(runs[date]), {f"day={date}": f"rows{date}"})
     site.undo(runs[2])
-    assert (site.table(), site.outdated()) == ({"day=3": "rows3"}, [("load", 1), ("load", 2)])
+    assert (site.table(), site.outdated()) == ({"day=1": "rows1", "day=3": "rows3"}, [("load", 2)])
 
 
 def test_a_rerun_that_reuses_the_writer_of_a_restored_partition_stays_outdated(site):

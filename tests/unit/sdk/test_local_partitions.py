@@ -136,8 +136,23 @@ def test_writing_beside_a_partition_fails(beside):
     assert read() == MINE
 
 
-def test_a_partition_that_ends_up_empty_warns():
-    assert "wrote no data" in run(writes={"sales/y=1/d=1": REPLACE}).warnings[0]
+@pytest.mark.parametrize("name", ["sales/y=1/d=1", "sales/y=1", "sales"])
+def test_emptying_all_that_it_names_needs_allow_empty(name):
+    with pytest.raises(TaskFailure, match="would empty"):
+        run(writes={name: REPLACE})
+    assert read() == MINE
+    run(writes={name: REPLACE | {"allow_empty": True}})
+    assert "y=1/d=1/a" not in read()
+
+
+def test_a_new_partition_may_stay_empty():
+    assert "wrote no data" in run(writes={"sales/y=1/d=9": REPLACE}).warnings[0]
+
+
+@pytest.mark.parametrize("name", ["sales/y=1", "sales/y=1/d=*"])
+def test_replace_empties_all_below_a_folder(name):
+    run("y=1/d=2/b", writes={name: REPLACE})
+    assert sorted(read()) == ["README", "y=1/d=2/b", "y=2/d=a%20b/a"]
 
 
 def test_each_element_has_its_own_partition():

@@ -4,14 +4,15 @@ import os
 import random
 import shutil
 from pathlib import Path
+from uuid import NAMESPACE_URL, uuid5
 
 import pytest
 from msgspec import structs
 
 from grampus.datasets import entries
 from grampus.domain.datasets.formats import cache_key_of_view
-from grampus.domain.datasets.partition_names import matches, name_of, select
-from grampus.domain.datasets.partitions import decode_changes, encode_list
+from grampus.domain.datasets.partition_names import matches, name_of, select, takes_all
+from grampus.domain.datasets.partitions import DATA_BYTES, decode_changes, encode_list
 from grampus.domain.datasets.versions import GivenDataset, unpack_hashes
 from grampus.domain.workflow import DatasetRead, DatasetWrite, Shell, Task
 from grampus.tasks.failure import TaskFailure
@@ -27,8 +28,10 @@ class Table:
 
     def given(self, *selectors):
         rows = [self.rows[name] for name in select(selectors, sorted(self.rows))[0]]
-        listed = encode_list(rows, self.stored)
-        return GivenDataset("shop", 1, None, "", selectors, listed, self.depth)
+        listed, names_folders = encode_list(rows, self.stored), not takes_all(selectors)
+        return GivenDataset(
+            "shop", 1, None, "", selectors, listed, self.depth, False, names_folders
+        )
 
     async def start(self, *selectors, replace=False):
         task = Task("t", Shell("true"), writes={"shop": DatasetWrite("data", selectors, replace)})
@@ -175,8 +178,7 @@ async def test_replacing_with_nothing_warns(table):
     (warning,) = (await table.write({"_SUCCESS": b""}, "day=1", replace=True)).warnings
     assert "wrote no data to day=1" in warning
     assert (table.rows["day=1"].files, await table.read()) == (0, {"day=2/a": b"2"})
-    (warning,) = (await table.write({}, replace=True)).warnings
-    assert "deleted all files" in warning
+    await table.write({}, replace=True)
     assert table.rows == {}
 
 
@@ -262,7 +264,6 @@ async def test_replace_also_works_without_partitions(table):
     task = Task("t", Shell("true"), writes={"shop": DatasetWrite("data", replace=True)})
     read = await table.other.finish(await table.other.lend(task, (given,)))
     assert (read.datasets[0].content.files, table.other.transfer.fetched) == (0, [])
-    assert "deleted all files" in read.warnings[0]
 
 
 @in_loop
@@ -297,12 +298,39 @@ async def test_copies_do_not_pile_up_when_readers_take_those_of_writers(table):
 
 
 @in_loop
-async def test_overwriting_the_whole_folder_warns_but_dropping_old_days_does_not(table):
-    await table.write({f"day={day}/a": b"1" for day in (1, 2)}, "*")
-    assert (await table.write({"day=1": None, "day=3/a": b"1"}, "*")).warnings == ()
-    (warning,) = (await table.write({"day=2": None, "day=3/a": b"2"}, "*")).warnings
-    assert "didn't write, such as day=2" in warning
-    assert (await table.write({"day=4/a": b"1"}, replace=True)).warnings == ()
+async def test_a_writer_of_a_folder_replaces_all_partitions_below_it(table):
+    for day in "day=1", "day=2":
+        await table.write({f"{day}/region={x}/a": b"1" for x in ("eu", "us")}, day, replace=True)
+    assert (table.depth, len(table.rows)) == (2, 4)
+    await table.write({"day=1/region=eu/a": b"2"}, "day=1", replace=True)
+    await table.write({"day=1/region=asia/a": b"3"}, "day=1")
+    assert await table.read("day=1/region=*") == {
+        "day=1/region=asia/a": b"3",
+        "day=1/region=eu/a": b"2",
+    }
+    assert "is in no partition" in (await table.write({"day=1/a": b"1"}, "day=1")).error
+    assert "is outside day=1" in (await table.write({"day=2/region=eu/a": b"1"}, "day=1")).error
+
+
+@pytest.mark.parametrize(
+    ("name", "is_random"),
+    [
+        ("{.hex}-0.parquet", True),
+        ("part-00000-{}-c000.csv", True),
+        ("{}/rows", False),
+        ("{.int}", False),
+    ],
+)
+@in_loop
+async def test_only_a_cache_sees_the_random_part_of_a_files_name(table, name, is_random):
+    found = []
+    for number, rows in enumerate([b"same", b"same", b"other"]):
+        await table.write(
+            {f"day=1/{name.format(uuid5(NAMESPACE_URL, str(number)))}": rows}, "day=1", replace=True
+        )
+        found.append(table.rows["day=1"].fingerprint)
+    assert len(set(found)) == 3
+    assert len({each[:DATA_BYTES] for each in found}) == (2 if is_random else 3)
 
 
 @pytest.mark.parametrize("is_read_only", [False, True])
