@@ -812,8 +812,6 @@ CREATE TABLE partition_write (
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX partition_write_by_content ON partition_write (content) WHERE content > 0;
 CREATE INDEX partition_write_by_date ON partition_write (workflow, date, name, via);
-CREATE INDEX partition_write_on_another ON partition_write (line)
-    WHERE position > 0 AND NOT replaces;
 
 CREATE TABLE partitioned_version (
     name TEXT NOT NULL, line TEXT NOT NULL, version INTEGER NOT NULL, depth INTEGER NOT NULL,
@@ -872,7 +870,7 @@ CREATE TABLE quota (
 
 CREATE TABLE repair (
     id TEXT PRIMARY KEY REFERENCES backfill (id) ON DELETE CASCADE, scope BLOB NOT NULL,
-    is_open INTEGER NOT NULL
+    is_open INTEGER NOT NULL, until INTEGER NOT NULL
 ) STRICT;
 
 CREATE TABLE repair_date (

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from datetime import datetime
 from itertools import count
 from types import SimpleNamespace
@@ -24,9 +23,10 @@ from grampus.domain.required_version import required_apply_version
 from grampus.ledger.backfills.commands import StartRepair
 from grampus.ledger.backfills.queries import list_backfills
 from grampus.ledger.backfills.repair_commands import NO_END, BeginRepair, Scope
+from grampus.ledger.date_states.states import read_states
 from grampus.ledger.deployments.commands import Deployment, Outcome, deploy_commands
 from grampus.ledger.deployments.history import read_earlier
-from grampus.ledger.links.queries import count_outdated, read_outdated
+from grampus.ledger.links.queries import read_outdated
 from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
 from tests.support.worlds.deadline_world import ms
 from tests.support.worlds.waiting_world import Waiting
@@ -87,7 +87,7 @@ class Dates(Waiting):
 
     def outdated(self):
         dates = read_outdated(self.queries()).dates()
-        assert count_outdated(self.queries()) == Counter(schedule for schedule, _ in dates)
+        assert read_states(self.queries(), self.now).outdated_dates() == dates
         return dates
 
     def plan(self, name, dependents=False, first=-NO_END, last=NO_END, rights=ADMIN, **scope):

@@ -10,8 +10,8 @@ from grampus.domain.run import AttemptState, RunState
 from grampus.domain.workflow import DatasetWrite, Schedule, Shell, StartWorkflow, Task
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.datasets.earlier_workflows import judge_earlier
+from grampus.ledger.date_states.states import read_states
 from grampus.ledger.runs.commands import RetryRun, SubmitPart, SubmitRun
-from grampus.ledger.runs.partition_stacks import read_foundations
 from tests.support.worlds.datasets_site import change, reader, writer
 from tests.support.worlds.table_site import ITEM, TODAY, TableSite, reads
 from tests.unit.ledger.test_data_rules import error_of, start_by_hand
@@ -195,7 +195,8 @@ def test_a_date_builds_on_the_one_before_it(shape, selectors):
     site.run(2, ("month=1", "b"))
     site.run(1, ("month=1", "A"))
     assert site.outdated() == [("w", 2), ("w", 3)]
-    assert sorted(read_foundations(site.db)) == [("w", 2, "w", 1), ("w", 3, "w", 2)]
+    states = read_states(site.queries(), site.now).of("w")
+    assert [each.waits_for for each in states.values()] == [(), (("w", 2),)]
     site.run(2, ("month=1", "b"))
     site.run(3, ("month=1", "c"))
     assert (site.table(), site.outdated()) == ({"month=1": "Abc"}, [])

@@ -26,6 +26,7 @@ from grampus.ledger.links.commands import AcceptDates
 from grampus.ledger.links.queries import (
     dates_of_successes,
     read_downstream,
+    read_outdated,
 )
 from grampus.ledger.repairs.scope import users_of_range
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -72,8 +73,10 @@ def plan_acceptance(queries: RunQueries, wanted: Scope, visible: Visible, now: i
     db = queries.database
     with db.transaction():
         revision = db.value("SELECT value FROM meta WHERE key = 'revision'")
-        states = read_states(queries, now)
-        outdated, causes = states.outdated, Causes(queries, states, visible)
+        outdated, causes = (
+            read_outdated(queries),
+            Causes(queries, read_states(queries, now), visible),
+        )
         chosen = _choose(queries, outdated, wanted)
         dates = [date_answer(causes, date, causes.describe_change(date)) for date in sorted(chosen)]
     others = defaultdict[str, set[Link]](set)

@@ -16,7 +16,7 @@ from grampus.api.responses import local_text
 from grampus.api.rights.rights import Rights
 from grampus.api.schemas.runs.backfills import BackfillPreview, DateAnswer
 from grampus.domain.access.visible import Visible
-from grampus.domain.schedules.outdated import Date, Link
+from grampus.domain.schedules.outdated import Date
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.backfills.repair_commands import Scope
 from grampus.ledger.backfills.repairs import find_source
@@ -127,20 +127,18 @@ def _new_followers(
 def _describe(
     queries: RunQueries, states: DateStates, causes: Causes, dates: list[Date]
 ) -> list[DateAnswer]:
-    links = defaultdict[Date, list[Link]](list)
-    for link in (*states.outdated.stale, *(link for link, _ in states.outdated.passed_on)):
-        links[link.schedule, link.tick].append(link)
     answers, views = [], {name: queries.workflow(name, None) for name in _workflows(dates)}
     for date in dates:
         state, view = states.dates[date], views[workflow_of(date[0])]
         assert view is not None  # A deleted workflow has no dates.
         tasks: Iterable[str] = ()
+        links = [*state.stale, *(link for link, _ in causes.passed_on(date))]
         source = find_source(queries.database, *date) or ""
         if len(answers) < _MAX_CHECKED:
-            selection = choose_tasks(queries, view, state._replace(stale=links[date]), source)
+            selection = choose_tasks(queries, view, state._replace(stale=links), source)
             tasks = selection.names if selection else ()
         elif source and state.due is None:
-            tasks = first_tasks(view.definition, links[date]) or ()
+            tasks = first_tasks(view.definition, links) or ()
         answers.append(date_answer(causes, date, causes.describe(date), tasks))
     return answers
 

@@ -51,7 +51,7 @@ def read_progress(
                 fields["reason"] = _why_idle(queries, view, plan, causes, visible)
         else:
             pipeline = set(filter(visible.has, read_pipeline(queries, view.workflow)))
-            fields["outdated"] = sum(workflow_of(x) in pipeline for x, _ in states.outdated.dates())
+            fields["outdated"] = sum(workflow_of(x) in pipeline for x, _ in states.outdated_dates())
         shown = [date for date in lines if visible.has(workflow_of(date[0]))]
         dropped = set(
             [x for x in shown if lines[x][0] == SUCCEEDED][: max(0, len(shown) - MAX_DATES)]

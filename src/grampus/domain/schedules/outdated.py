@@ -77,14 +77,9 @@ class Outdated(NamedTuple):
         return direct.union((link.schedule, link.tick) for link, _ in self.passed_on)
 
 
-def find_outdated(
-    stale: Sequence[Link],
-    links_to: Callable[[str], Iterable[Link]],
-    replaced: Iterable[Success] = (),
-) -> Outdated:
-    """`links_to` returns the links that use a name. It is asked once for each outdated name.
-    The `replaced` successes count as outdated too, because they are about to run again."""
-    found = {(link.name, link.tick) for link in stale}.union(replaced)
+def find_outdated(stale: Sequence[Link], links_to: Callable[[str], Iterable[Link]]) -> Outdated:
+    """`links_to` returns the links that use a name. It is asked once for each outdated name."""
+    found = {(link.name, link.tick) for link in stale}
     todo, users, passed_on = list(found), dict[str, Users](), list[tuple[Link, int]]()
     while todo:
         name, tick = todo.pop()

@@ -44,7 +44,8 @@ class Scope(Struct, frozen=True, forbid_unknown_fields=True):
 class BeginRepair(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="begin-repair"
 ):
-    """Answer: its ID, and False if an equal one hasn't ended yet."""
+    """Answer: its ID, and False if an equal one is running. That one then tries its failed dates
+    again."""
 
     at: int
     backfill: str

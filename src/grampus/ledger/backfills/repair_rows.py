@@ -77,5 +77,5 @@ def forget_failures(db: Database, id: str) -> None:
     """Lets a repair try the dates again that haven't succeeded."""
     sql = "DELETE FROM repair_date WHERE repair = ? AND state IN (?, ?)"
     db.execute(sql, (id, FAILED, CANCELLED))
-    db.execute("UPDATE backfill SET failed = 0, cancelled = 0 WHERE id = ?", (id,))
+    db.execute("UPDATE backfill SET failed = 0, cancelled = 0, failures = 0 WHERE id = ?", (id,))
     db.execute("UPDATE repair SET is_open = 1 WHERE id = ?", (id,))

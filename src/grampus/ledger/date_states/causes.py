@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from functools import cache
 
 from grampus.domain.access.visible import Visible
-from grampus.domain.schedules.outdated import Date
+from grampus.domain.schedules.outdated import Date, Link, Outdated
 from grampus.domain.schedules.schedule_names import time_zone_of, workflow_of
 from grampus.domain.schedules.tick_names import describe_cause, describe_tick
 from grampus.ledger.date_states.due import Due
 from grampus.ledger.date_states.states import DateStates
-from grampus.ledger.links.queries import find_causes
+from grampus.ledger.links.queries import find_causes, read_waits_of
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 
@@ -20,7 +21,7 @@ class Causes:
 
     def __init__(self, queries: RunQueries, states: DateStates, visible: Visible) -> None:
         self._queries, self._dates, self._visible = queries, states.dates, visible
-        self._outdated = find_causes(queries.database, states.outdated, states.dates, visible)
+        self._outdated = cache(lambda name: sorted(x for _, x in states.outdated.get(name, ())))
         self.zone_of = cache(self._read_zone)
 
     def describe(self, date: Date) -> str:
@@ -34,8 +35,19 @@ class Causes:
 
     def describe_change(self, date: Date) -> str:
         """Says why the last success of a date is outdated."""
-        cause, tz = self._outdated[date], self.zone_of(date[0])
+        db, stale, tz = self._queries.database, self._dates[date].stale, self.zone_of(date[0])
+        outdated = Outdated(stale, [] if stale else self.passed_on(date), set())
+        cause = find_causes(db, outdated, [date], self._visible)[date]
         return describe_cause(cause.used, cause.tick, tz, ran_again=cause.ran_again)
+
+    def passed_on(self, date: Date) -> list[tuple[Link, int]]:
+        """Returns the links of a date that lead to an outdated one, each with that tick."""
+        found = []
+        for link in read_waits_of(self._queries.database, date):
+            ticks = self._outdated(link.used)
+            if (at := bisect_left(ticks, link.first)) < len(ticks) and ticks[at] <= link.last:
+                found.append((link, ticks[at]))
+        return found
 
     def describe_inputs(self, date: Date) -> str:
         """Names the first date that it waits for. Returns "" if there is none."""

@@ -9,18 +9,19 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import cache
 from typing import Literal, NamedTuple
 
 from grampus.domain.datasets.date_names import NamedUse
 from grampus.domain.datasets.selector_index import SelectorIndex
 from grampus.domain.run import TaskState
-from grampus.domain.schedules.outdated import Date, Link, Outdated
+from grampus.domain.schedules.outdated import Date, Link
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.date_states.declared import Declarations, Declared
 from grampus.ledger.date_states.due import Due, DueDates
 from grampus.ledger.date_states.users import DateUsers, User, named_parts
-from grampus.ledger.links.queries import read_outdated
+from grampus.ledger.links.queries import read_stale
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.waiting_runs import IS_WAITING
 from grampus.ledger.succeeded_ticks.tick_links import names_of
@@ -28,6 +29,7 @@ from grampus.ledger.succeeded_ticks.tick_links import names_of
 State = Literal["running", "waiting", "failed", "missing", "outdated", "done"]
 
 _NO_END = 2**62
+_ON_ITS_WAY = ("active", "asked")
 _IS_BUSY = f"""
 SELECT 1 FROM run WHERE id = ? AND state != 'QUEUED' AND NOT {IS_WAITING} AND EXISTS (
     SELECT 1 FROM task_run t WHERE t.run = run.id AND t.state IN ('READY', 'RUNNING', 'RETRYING')
@@ -52,21 +54,24 @@ class DateState(NamedTuple):
     @property
     def is_on_its_way(self) -> bool:
         """True if it has an active run, or is going to get one."""
-        return self.due is not None and self.due.kind in ("active", "asked")
+        return self.due is not None and self.due.kind in _ON_ITS_WAY
 
 
 class DateStates(NamedTuple):
     #: Only the dates that aren't done, by schedule and tick.
     dates: dict[Date, DateState]
-    outdated: Outdated
+    #: The dates whose success is outdated, by their workflow or awaited task.
+    outdated: Mapping[str, set[Date]]
+
+    def outdated_dates(self) -> set[Date]:
+        """This includes those whose newest run hasn't succeeded."""
+        return set[Date]().union(*self.outdated.values())
 
     def of(self, schedule: str, first: int = -_NO_END, last: int = _NO_END) -> dict[int, DateState]:
         """Returns those of one schedule. A run by hand counts for every schedule."""
-        found: dict[int, DateState] = {}
-        for (name, tick), state in self.dates.items():
-            if first <= tick <= last and name in (schedule, workflow_of(schedule)):
-                found[tick] = state
-        return found
+        names = schedule, workflow_of(schedule)
+        own = (date for date in self.dates if date[0] in names and first <= date[1] <= last)
+        return {date[1]: self.dates[date] for date in sorted(own, key=_tick_of)}
 
 
 def read_states(
@@ -81,10 +86,10 @@ class _Search:
         self._queries, self._db, self._declarations = queries, queries.database, declarations
         declarations.refresh(queries)
         self._due = DueDates(queries, now).of_all()
-        self._outdated = read_outdated(queries)
         self._users = DateUsers(queries)
         #: Each unfinished date, with the unfinished dates that it uses.
-        self._inputs: dict[Date, set[Date]] = {}
+        self._inputs = defaultdict[Date, list[Date]](list)
+        self._marked = set[Date]()
         #: The unfinished dates of each workflow or awaited task.
         self._unfinished = defaultdict[str, set[Date]](set)
         #: The unfinished dates that write each dataset, and those whose partitions nobody knows.
@@ -93,25 +98,30 @@ class _Search:
 
     def states(self) -> DateStates:
         stale = defaultdict[Date, list[Link]](list)
-        for link in self._outdated.stale:
+        for link in read_stale(self._db):
             stale[link.schedule, link.tick].append(link)
-        starts = [User(link.name, date) for date, links in stale.items() for link in links]
-        starts += [User(name, date) for date in self._due for name in self._names_in_doubt(date)]
-        self._spread(starts)
-        by_tick = {name: sorted(x, key=_tick_of) for name, x in self._unfinished.items()}
+        # Whatever has waited for an outdated date is certain to run again. A reader isn't.
+        new = self._follow_waits([(x.name, date) for date, links in stale.items() for x in links])
+        outdated = {name: set(dates) for name, dates in self._unfinished.items()}
+        is_outdated = set(new)
+        new += self._follow_waits([(x, date) for date in self._due for x in self._in_doubt(date)])
+        while new:
+            new = self._follow_waits([user for date in new for user in self._follow_writes(date)])
+        by_tick = cache(lambda name: sorted(self._unfinished[name], key=_tick_of))
         for date in self._due:
-            self._inputs[date].update(self._declared_inputs(date, by_tick))
-        outdated, dates = self._outdated.dates(), {}
-        for date in sorted(self._inputs):
-            inputs, due = tuple(sorted(self._inputs[date] - {date})), self._due.get(date)
-            if due is None:
-                state: State = "outdated" if date in outdated else "waiting"
-                dates[date] = DateState(state, date in stale, inputs, None, stale.get(date, ()))
+            self._inputs[date] += self._declared_inputs(date, by_tick)
+        dates = {}
+        for date, inputs in self._inputs.items():
+            waits_for = tuple(
+                sorted({*inputs} - {date}) if inputs[1:] or date in inputs else inputs
+            )
+            if (due := self._due.get(date)) is None:
+                state: State = "outdated" if date in is_outdated else "waiting"
+                needs_run = date in stale
             else:
-                needs_run = due.kind not in ("active", "asked")
-                state = self._state_of(due, inputs)
-                dates[date] = DateState(state, needs_run, inputs, due, stale.get(date, ()))
-        return DateStates(dates, self._outdated)
+                state, needs_run = self._state_of(due, waits_for), due.kind not in _ON_ITS_WAY
+            dates[date] = DateState(state, needs_run, waits_for, due, stale.get(date, ()))
+        return DateStates(dates, outdated)
 
     def _state_of(self, due: Due, inputs: Sequence[Date]) -> State:
         if due.kind == "active":
@@ -124,7 +134,7 @@ class _Search:
         due = self._due.get(date)
         return self._declarations.of(self._queries, date, due.run if due else "")
 
-    def _names_in_doubt(self, date: Date) -> Iterator[str]:
+    def _in_doubt(self, date: Date) -> Iterator[str]:
         """Yields a due date's workflow, and the awaited tasks that haven't succeeded in its run."""
         workflow, *tasks = names_of(self._db, workflow_of(date[0]))
         yield workflow
@@ -136,41 +146,45 @@ class _Search:
             if index is None or self._queries.task_state(run, index) != TaskState.SUCCEEDED:
                 yield name
 
-    def _spread(self, todo: list[User]) -> None:
-        """Marks these as unfinished, and all that have used them."""
-        followed = set[Date]()
-        while todo:
-            name, date = todo.pop()
-            if date in self._unfinished[name]:
+    def _follow_waits(self, todo: list[User]) -> list[Date]:
+        """Marks these as unfinished, and all that have waited for them. Returns the new dates."""
+        inputs, new = self._inputs, []
+        for name, date in todo:
+            if date in (unfinished := self._unfinished[name]):
                 continue
-            self._unfinished[name].add(date)
-            self._inputs.setdefault(date, set())
-            users = self._users.of_success(name, date[1])
-            if date not in followed:
-                followed.add(date)
-                users += self._follow_writes(date)
-            for user in users:
-                if user.date != date:
-                    self._inputs.setdefault(user.date, set()).add(date)
-                    todo.append(user)
+            unfinished.add(date)
+            if date not in self._marked:
+                self._marked.add(date)
+                new.append(date)
+                inputs.setdefault(date, [])
+            for user in self._users.waiting_for(name).of(date[1]):
+                inputs[user[1]].append(date)
+                todo.append(user)
+        return new
 
-    def _follow_writes(self, date: Date) -> Iterator[User]:
+    def _follow_writes(self, date: Date) -> list[User]:
+        """Returns those that have used the partitions of an unfinished date."""
+        if date not in self._due and not self._users.datasets_of(date[0]):
+            return []
         parts = self._users.written(date)
-        if date in self._due or (not parts and self._users.writes_partitions(date)):
+        if date in self._due or not parts:
             uses = self._declared(date).uses
             parts += named_parts(uses)
             for dataset in {use.dataset for use in uses if use.is_write and use.is_vague}:
                 self._vague_writers[dataset].append(date)
         decided = self._users.still_decided(date, parts)
-        for dataset, selector in decided:
+        for dataset, selector in decided if self._due else ():  # Only due dates search there.
             self._writers[dataset].add(selector, date)
-        return self._users.of_parts(date, decided)
+        users = [user for user in self._users.of_parts(date, decided) if user[1] != date]
+        for _, user in users:
+            self._inputs[user].append(date)
+        return users
 
-    def _declared_inputs(self, date: Date, by_tick: dict[str, list[Date]]) -> Iterator[Date]:
+    def _declared_inputs(self, date: Date, by_tick: Callable[[str], list[Date]]) -> Iterator[Date]:
         """Yields the unfinished dates that a new run of this one would use."""
         declared = self._declared(date)
         for name, first, last in declared.needs:
-            dates = by_tick.get(name, [])
+            dates = by_tick(name)
             begin = bisect_left(dates, first, key=_tick_of)
             yield from dates[begin : bisect_right(dates, last, key=_tick_of)]
         for use in declared.uses:

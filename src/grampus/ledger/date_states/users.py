@@ -4,26 +4,30 @@ to a partition that it writes."""
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
+from itertools import islice
 from typing import NamedTuple
 
 from grampus.domain.datasets.date_names import NamedUse, common_part
-from grampus.domain.datasets.latest import LATEST
-from grampus.domain.datasets.options import uses_of
 from grampus.domain.datasets.partition_names import is_pattern
 from grampus.domain.datasets.selector_index import SelectorIndex
-from grampus.domain.schedules.outdated import PARTITIONS, Date, Users
-from grampus.domain.schedules.schedule_names import name_range, schedules_of, workflow_of
-from grampus.ledger.links.queries import links_to, read_written, shown_links
+from grampus.domain.schedules.outdated import PARTITIONS, Date, Link, Users
+from grampus.domain.schedules.schedule_names import name_range, workflow_of
+from grampus.ledger.links.queries import read_written, shown_links
 from grampus.ledger.runs.apply.datasets.link_names import exact_links
 from grampus.ledger.runs.partition_rows import as_json
+from grampus.ledger.runs.partition_stacks import BELOW
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.windows import newest_version
 
-_STATES = """
-SELECT workflow, date, part, last IS NULL FROM dataset_partition
-WHERE name = ? AND line = '' AND part != '' AND date IS NOT NULL AND is_dated
+_LAYERS = """
+SELECT part, date, workflow, schedule, replaces FROM partition_write WHERE name = ? AND line = ''
+ORDER BY part, position
+"""
+_WAITING = """
+SELECT first, last, name, schedule, tick FROM {0} WHERE used = ?1 AND stale >= 0 AND last = first
+UNION ALL
+SELECT first, last, name, schedule, tick FROM {0} WHERE used = ?1 AND stale >= 0 AND last > first
 """
 _READERS = "SELECT used, name, tick, schedule FROM {} WHERE last = first AND stale >= 0 AND"
 _PATTERNS = """
@@ -34,10 +38,8 @@ _HAS_PATTERNS = "SELECT 1 FROM pattern_shape WHERE name = ?"
 _AFTER_ALL = "\U0010ffff"
 
 
-class User(NamedTuple):
-    #: A workflow, or one of its tasks that others wait for.
-    name: str
-    date: Date
+#: A workflow or one of its tasks that others wait for, and the date of its success.
+User = tuple[str, Date]
 
 
 class Part(NamedTuple):
@@ -47,81 +49,88 @@ class Part(NamedTuple):
     selector: str
 
 
-class _History:
-    """Which dates have written the partitions of one dataset. Here a date is a workflow and a
-    tick, because writes don't record their schedule."""
+class _Layer(NamedTuple):
+    date: Date
+    replaces: bool
 
-    def __init__(self, rows: Iterable[tuple[str, int, str, bool]]) -> None:
+
+class _History:
+    """Which dates have written the partitions of one dataset. Here a date has its workflow in place
+    of its schedule, because a run by hand counts for every schedule."""
+
+    def __init__(self, rows: Iterable[tuple[str, int, str, str, bool]]) -> None:
         self.parts = defaultdict[tuple[str, int], set[str]](set)
-        self.writers = defaultdict[str, set[tuple[str, int]]](set)
-        self.newest: dict[str, tuple[str, int]] = {}
-        for workflow, tick, part, is_newest in rows:
-            self.parts[workflow, tick].add(part)
-            self.writers[part].add((workflow, tick))
-            if is_newest:
-                self.newest[part] = workflow, tick
+        self.stacks = defaultdict[str, list[_Layer]](list)
+        for part, tick, workflow, schedule, replaces in rows:
+            name = part.removesuffix(BELOW)
+            self.parts[workflow, tick].add(name)
+            self.stacks[name].append(_Layer((schedule, tick), replaces))
+
+    def above(self, selector: str, tick: int) -> Iterator[_Layer]:
+        """Yields what later dates have written to a partition."""
+        return (each for each in self.stacks.get(selector, ()) if each.date[1] > tick)
+
+
+class _Waiting:
+    """Finds the successes that have waited for a tick of one workflow or task."""
+
+    def __init__(self, rows: Iterable[tuple[int, int, str, str, int]]) -> None:
+        self._of_tick: dict[int, list[User]] = {}
+        ranges = []
+        for first, last, name, schedule, tick in rows:
+            if first == last:
+                self._of_tick.setdefault(first, []).append((name, (schedule, tick)))
+            else:
+                ranges.append(Link(name, tick, schedule, "", "", first, last))
+        self._of_range = Users(ranges) if ranges else None
+
+    def of(self, tick: int) -> Sequence[User]:
+        exact = self._of_tick.get(tick, ())
+        if self._of_range is None:
+            return exact
+        return [*exact, *((x.name, (x.schedule, x.tick)) for x in self._of_range.of(tick))]
 
 
 class DateUsers:
     """Reads each thing only once, so use it within one query."""
 
     def __init__(self, queries: RunQueries) -> None:
-        self._queries, self._db = queries, queries.database
-        self._select = _READERS.format(shown_links(self._db))
-        self._waiting = cache(lambda name: Users(links_to(self._db, name)))
-        self._datasets = cache(lambda workflow: read_written(self._db, workflow))
-        self._history = cache(lambda name: _History(self._db.query(_STATES, (name,))))
+        self._db = db = queries.database
+        self._select, waiting = (sql.format(shown_links(db)) for sql in (_READERS, _WAITING))
+        #: Returns those that have waited for a workflow or task, or followed it.
+        self.waiting_for = cache(lambda name: _Waiting(db.query(waiting, (name,))))
+        #: Returns the partitioned datasets that the workflow of a schedule has written.
+        self.datasets_of = cache(lambda schedule: read_written(db, workflow_of(schedule)))
+        self._history = cache(lambda name: _History(db.query(_LAYERS, (name,))))
         self._patterns = cache(self._read_patterns)
-        self._writing = cache(self._read_writing)
         self._readers = cache(self._read_readers)
-
-    def of_success(self, name: str, tick: int) -> list[User]:
-        """Returns those that have waited for a workflow or task, or followed it."""
-        return [User(x.name, (x.schedule, x.tick)) for x in self._waiting(name).of(tick)]
 
     def of_parts(self, date: Date, parts: Iterable[Part]) -> Iterator[User]:
         """Yields those that have read what a date writes, or have added to it."""
         for part in parts:
             yield from self._readers(part)
-            for workflow, tick in self._history(part.dataset).writers.get(part.selector, ()):
-                if tick > date[1] and self._writing(workflow, part.dataset) == "adds":
-                    yield from self._dates_of(workflow, tick)
-
-    def writes_partitions(self, date: Date) -> bool:
-        return bool(self._datasets(workflow_of(date[0])))
+            for layer in islice(self._history(part.dataset).above(part.selector, date[1]), 1):
+                if layer.date[0] and not layer.replaces:
+                    yield workflow_of(layer.date[0]), layer.date
 
     def written(self, date: Date) -> list[Part]:
         """Returns the partitions that a date is known to have written."""
-        workflow = workflow_of(date[0])
+        key = workflow_of(date[0]), date[1]
         return [
             Part(name, part)
-            for name in self._datasets(workflow)
-            for part in self._history(name).parts.get((workflow, date[1]), ())
+            for name in self.datasets_of(date[0])
+            for part in self._history(name).parts.get(key, ())
         ]
 
     def still_decided(self, date: Date, parts: Iterable[Part]) -> set[Part]:
         """Leaves out the partitions that a later date has replaced."""
-        found = set[Part]()
-        for part in parts:
-            workflow, tick = self._history(part.dataset).newest.get(part.selector, date)
-            if tick <= date[1] or self._writing(workflow, part.dataset) != "replaces":
-                found.add(part)
-        return found
-
-    def _dates_of(self, name: str, tick: int) -> Iterator[User]:
-        workflow = newest_version(self._queries, name)
-        names = [name] if workflow is None or not workflow.schedules else schedules_of(workflow)
-        sql = "SELECT 1 FROM data WHERE name = replace(?, '/', ':') AND tick = ?"
-        return (User(name, (each, tick)) for each in names if self._db.one(sql, (each, tick)))
-
-    def _read_writing(self, name: str, dataset: str) -> str:
-        """Returns `replaces`, `adds` if it builds on the date before, or else ""."""
-        workflow = newest_version(self._queries, name)
-        for task in workflow.tasks if workflow else ():
-            for use in uses_of(task):
-                if use.is_write and use.dataset == dataset and dataset + LATEST not in task.writes:
-                    return "replaces" if use.replaces else "adds"
-        return ""
+        return {
+            part
+            for part in parts
+            if not any(
+                x.replaces for x in self._history(part.dataset).above(part.selector, date[1])
+            )
+        }
 
     def _read_readers(self, part: Part) -> list[User]:
         prefix = f"{PARTITIONS}{part.dataset}/"
@@ -136,7 +145,7 @@ class DateUsers:
         )
         own = prefix + part.selector
         return [
-            User(name, (schedule, tick))
+            (name, (schedule, tick))
             for used, name, tick, schedule in rows
             if used == own or common_part(used.removeprefix(prefix), part.selector)
         ]

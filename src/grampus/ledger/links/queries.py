@@ -4,8 +4,8 @@ The effort grows with the number of outdated workflows, so usually it is one sea
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable
+from collections import defaultdict
+from collections.abc import Collection
 from functools import partial
 from typing import NamedTuple
 
@@ -19,7 +19,6 @@ from grampus.domain.schedules.outdated import (
     Date,
     Link,
     Outdated,
-    Success,
     find_outdated,
 )
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
@@ -28,7 +27,7 @@ from grampus.ledger.runs.apply.datasets.partition_links import find_links
 from grampus.ledger.runs.partition_rows import as_json
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.succeeded_ticks.run_links import UNSEEN
-from grampus.ledger.succeeded_ticks.tick_links import OF_WORKFLOW
+from grampus.ledger.succeeded_ticks.tick_links import names_of
 from grampus.storage.sqlite import Database
 
 _NOT_PRUNED = """(SELECT * FROM tick_link WHERE substr(name, 1, instr(name || '/', '/') - 1)
@@ -38,17 +37,6 @@ _USING = (
     "used = ?1 AND last = first AND first = ?2",
     "used = ?1 AND last > first AND last >= ?2 AND first <= ?2",
 )
-#: The search of `find_outdated`, for counts only. `?` is the length of the longest range.
-_COUNT = """
-WITH RECURSIVE found (name, tick, schedule) AS (
-    SELECT name, tick, schedule FROM {links} WHERE stale > 0
-    UNION SELECT l.name, l.tick, l.schedule FROM found f CROSS JOIN {links} l
-    WHERE used = f.name AND stale >= 0 AND last = first AND first = f.tick
-    UNION SELECT l.name, l.tick, l.schedule FROM found f CROSS JOIN {links} l
-    WHERE ?1 AND used = f.name AND stale >= 0 AND last > first
-    AND last BETWEEN f.tick AND f.tick + ?1 AND first <= f.tick
-) SELECT schedule, count(DISTINCT tick) FROM found GROUP BY schedule
-"""
 _WRITTEN_PARTS = """
 SELECT DISTINCT part FROM dataset_partition WHERE name = ? AND line = '' AND part != ''
 AND workflow = ? AND date IN (SELECT value FROM json_each(?))
@@ -79,31 +67,29 @@ def _select(db: Database) -> str:
     return f"SELECT {', '.join(Link._fields)} FROM {shown_links(db)}"
 
 
-def read_outdated(
-    queries: RunQueries, replaced: Iterable[Success] = (), expected: Iterable[Link] = ()
-) -> Outdated:
-    """`replaced` is as in `find_outdated`. The `expected` links count as stale."""
+def read_stale(db: Database) -> list[Link]:
+    return list(map(Link._make, db.query(f"{_select(db)} WHERE stale > 0")))
+
+
+def read_outdated(queries: RunQueries) -> Outdated:
     db = queries.database
-    stale = list(map(Link._make, db.query(f"{_select(db)} WHERE stale > 0")))
-    return find_outdated([*stale, *expected], partial(links_to, db), replaced)
+    return find_outdated(read_stale(db), partial(links_to, db))
+
+
+def read_waits_of(db: Database, date: Date) -> list[Link]:
+    """Returns the links of a date, without those to partitions and those that were overruled."""
+    sql = (
+        f"{_select(db)} WHERE name IN (SELECT value FROM json_each(?)) AND tick = ?"
+        f" AND schedule = ? AND stale >= 0 AND first != {ANY_DATE} ORDER BY name, via, used, first"
+    )
+    names = as_json(names_of(db, workflow_of(date[0])))
+    return list(map(Link._make, db.query(sql, (names, date[1], date[0]))))
 
 
 def links_to(db: Database, name: str) -> list[Link]:
     where = "WHERE used = ?1 AND stale >= 0 AND last"
     sql = f"{_select(db)} {where} = first UNION ALL {_select(db)} {where} > first"
     return list(map(Link._make, db.query(sql, (name,))))
-
-
-def count_outdated(queries: RunQueries) -> Counter[str]:
-    """Returns the number of outdated ticks of each schedule that has any, by its full name. Ticks
-    that a user started in a workflow with several schedules count under the workflow's name.
-
-    Lists and metrics ask often, and SQLite does this several times faster than `read_outdated`."""
-    db = queries.database
-    if not db.one("SELECT 1 FROM tick_link WHERE stale > 0"):
-        return Counter()
-    longest = db.value("SELECT max(last - first) FROM tick_link WHERE last > first")
-    return Counter(dict(db.query(_COUNT.format(links=shown_links(db)), (longest or 0,))))
 
 
 def read_causes(queries: RunQueries, workflow: str, visible: Visible) -> dict[Date, Cause]:
@@ -166,12 +152,6 @@ def read_users(db: Database, name: str, tick: int) -> tuple[list[tuple[str, str]
     runs = " UNION ALL ".join(f"{of_runs} {each}" for each in _USING)
     links = " UNION ALL ".join(f"{_select(db)} WHERE {each}" for each in _USING)
     return db.query(runs, (name, tick)), list(map(Link._make, db.query(links, (name, tick))))
-
-
-def read_links_of(db: Database, workflow: str) -> list[Link]:
-    """Returns what the dates of a workflow have used."""
-    sql = f"{_select(db)} WHERE {OF_WORKFLOW}"
-    return list(map(Link._make, db.query(sql, name_range(workflow))))
 
 
 def dates_of_successes(outdated: Outdated) -> dict[tuple[str, int], set[Date]]:

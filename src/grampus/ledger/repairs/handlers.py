@@ -9,7 +9,13 @@ from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.apply import MAX_UNFINISHED, PRIORITY
 from grampus.ledger.backfills.repair_commands import BeginRepair, EndRepair, FireRepair
-from grampus.ledger.backfills.repair_rows import RepairedDate, put_date, read_scope, set_remaining
+from grampus.ledger.backfills.repair_rows import (
+    RepairedDate,
+    forget_failures,
+    put_date,
+    read_scope,
+    set_remaining,
+)
 from grampus.ledger.backfills.repairs import find_source
 from grampus.ledger.backfills.rows import FAILED, OPEN, REPAIR, RUNNING, read_backfill, settle
 from grampus.ledger.backfills.waits import why_waits
@@ -25,7 +31,8 @@ from grampus.ledger.windows.handlers import apply_in_window
 
 _SAME = """
 SELECT id FROM backfill CROSS JOIN repair USING (id)
-WHERE workflow = ? AND ended IS NULL AND is_open AND scope = ? AND cause = ? ORDER BY seq
+WHERE workflow = ? AND ended IS NULL AND state = 'RUNNING' AND is_open AND scope = ? AND cause = ?
+ORDER BY seq
 """
 _INSERT = f"""
 INSERT INTO backfill (
@@ -41,6 +48,11 @@ def begin_repair(tx: RunTransaction, command: BeginRepair) -> tuple[str, bool] |
     if db.one("SELECT 1 FROM backfill WHERE id = ?", (id,)):
         return id, False
     if same := db.value(_SAME, (workflow, encoded, command.cause)):
+        # It has to do all that a new one would.
+        forget_failures(db, same)
+        last = max(command.at, command.last)
+        db.execute("UPDATE repair SET until = max(until, ?) WHERE id = ?", (last, same))
+        settle(tx, command.at, same)
         return same, False
     if (version := _newest(tx, workflow)) is None:
         return Refusal("not-found", f"there is no workflow {workflow}")
@@ -61,7 +73,9 @@ def begin_repair(tx: RunTransaction, command: BeginRepair) -> tuple[str, bool] |
             scope.is_automatic, command.cause,
         ),
     )  # fmt: skip
-    db.execute("INSERT INTO repair VALUES (?, ?, 1)", (id, encoded))
+    db.execute(
+        "INSERT INTO repair VALUES (?, ?, 1, ?)", (id, encoded, max(command.at, command.last))
+    )
     if command.cause:
         add_followers(tx, command.at, workflow, scope.first, scope.last)
     settle(tx, command.at, id)

@@ -41,7 +41,8 @@ def running_repairs(queries: RunQueries) -> list[RepairView]:
 
 def read_repair_view(queries: RunQueries, id: str) -> RepairView:
     db = queries.database
-    row = db.one("SELECT max_parallel, max(created, last), cause FROM backfill WHERE id = ?", (id,))
+    sql = "SELECT max_parallel, until, cause FROM backfill JOIN repair USING (id) WHERE id = ?"
+    row = db.one(sql, (id,))
     return RepairView(id, row[0], row[1], row[2], read_scope(db, id), read_dates(db, id))
 
 

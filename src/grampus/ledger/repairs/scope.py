@@ -46,8 +46,9 @@ def users_of_range(queries: RunQueries, scope: Scope) -> set[Date]:
     while todo:
         schedule, tick = date = todo.pop()
         names = names_of(db, workflow_of(schedule))
-        waiting = [user for name in names for user in users.of_success(name, tick)]
-        new = {user.date for user in (*waiting, *users.of_parts(date, users.written(date)))} - found
+        waiting = [user for name in names for user in users.waiting_for(name).of(tick)]
+        reading = users.of_parts(date, users.written(date))
+        new = {each for _, each in (*waiting, *reading)} - found
         found |= new
         todo += new
     return found

@@ -40,13 +40,6 @@ _OF_DATE = """
 SELECT DISTINCT part, via FROM partition_write INDEXED BY partition_write_by_date
 WHERE workflow = ? AND date = ? AND name = ?
 """
-_FOUNDATIONS = """
-SELECT DISTINCT w.schedule, w.date, b.schedule, b.date
-FROM partition_write w INDEXED BY partition_write_on_another CROSS JOIN partition_write b
-ON b.name = w.name AND b.line = '' AND b.part = w.part AND b.position = w.position - 1
-WHERE w.line = '' AND w.position > 0 AND NOT w.replaces AND w.workflow != '' AND b.workflow != ''
-AND (b.workflow, b.date) != (w.workflow, w.date)
-"""
 
 Stacks = Mapping[str, Stack]
 
@@ -136,9 +129,3 @@ def read_written(
         else db.query(f"{_OF_DATE} AND via = ?", (*key, writer.via))
     )
     return sorted(rows)
-
-
-def read_foundations(db: Database) -> list[tuple[str, int, str, int]]:
-    """Returns the schedule and tick of each date that has built on another's partition, and those
-    of the other date."""
-    return db.query(_FOUNDATIONS)

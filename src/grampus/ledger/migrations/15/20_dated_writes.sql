@@ -11,8 +11,6 @@ CREATE TABLE partition_write (
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX partition_write_by_date ON partition_write (workflow, date, name, via);
 CREATE INDEX partition_write_by_content ON partition_write (content) WHERE content > 0;
-CREATE INDEX partition_write_on_another ON partition_write (line)
-    WHERE position > 0 AND NOT replaces;
 
 -- The versions of unpartitioned datasets that belong to one date, because its task `via` has
 -- replaced the data. The versions that later tasks of its run have made of that count too.

@@ -1,7 +1,8 @@
 -- A repair is a row of `backfill` with selected = 'repair', which has no ticks of its own.
+-- `until` is the newest tick that it is about.
 CREATE TABLE repair (
     id TEXT PRIMARY KEY REFERENCES backfill (id) ON DELETE CASCADE, scope BLOB NOT NULL,
-    is_open INTEGER NOT NULL
+    is_open INTEGER NOT NULL, until INTEGER NOT NULL
 ) STRICT;
 -- The dates that it has run, or has had to leave. `was` is the state in which it found them.
 CREATE TABLE repair_date (
