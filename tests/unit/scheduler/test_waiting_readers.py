@@ -6,6 +6,7 @@ import pytest
 
 from grampus.ledger.date_states.awaited_dates import read_awaited_dates
 from grampus.scheduler.core.waiting_reasons.explain import explain
+from tests.support.worlds.datasets_site import change
 from tests.support.worlds.reading_site import NIGHTLY, TODAY, YESTERDAY, days, march, task
 
 __all__ = ["days"]
@@ -29,6 +30,25 @@ def test_a_running_total_can_be_backfilled_in_any_order(days, order, is_called):
     days.backfill("total", 1, 5, **order)
     assert days.table("total") == {1: 10, 2: 20, 3: 30, 4: 40, 5: 50}
     assert days.most["add" if is_called else "total"] == 1
+
+
+@pytest.mark.parametrize("is_atomic", [False, True])
+def test_a_run_that_writes_before_it_waits_keeps_no_dataset_from_earlier_dates(days, is_atomic):
+    again = task("sales", after=["step"])
+    days.add("total", {"load": task("sales"), "step": TOTAL, "again": again}, atomic=is_atomic)
+    days.backfill("total", 1, 3, reverse=True)
+    assert days.table("total") == {1: 10, 2: 20, 3: 30}
+
+
+def test_an_atomic_run_that_has_a_dataset_already_fails_instead_of_waiting(days):
+    first = {"shell": "true", "writes": {"log": "log"}}
+    step = task("total", optional=[f"total/{YESTERDAY}"], after=["first"])
+    days.add("total", {"first": first, "step": step}, atomic=True)
+    days.slow = {("total", 1), ("total", 2)}
+    days.backfill("total", 1, 2, reverse=True)
+    days.site.end(days.run("total", 2), change("rows", "log"))
+    days.work()
+    assert "which can't write it until this atomic run has ended" in days.step("total", 2)
 
 
 def test_a_reader_waits_for_a_writer_whose_tick_is_due_at_the_same_moment(days):

@@ -9,6 +9,7 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.domain.datasets.date_names import NamedUse, common_part
+from grampus.domain.datasets.options import DatasetUse
 from grampus.domain.datasets.partition_names import is_pattern
 from grampus.domain.datasets.partition_states import ABSENT
 from grampus.domain.datasets.selector_index import SelectorIndex
@@ -19,8 +20,8 @@ from grampus.domain.workflow import Wait
 from grampus.ledger.datasets.date_names import read_date_names
 from grampus.ledger.datasets.partition_reads import PartitionRead, Reader, read_reader
 from grampus.ledger.date_states.due import Due, DueDates
-from grampus.ledger.runs.dataset_flow.drafts import is_unpublished
-from grampus.ledger.runs.dataset_rows import VersionKey
+from grampus.ledger.runs.dataset_flow.drafts import find_atomic, is_unpublished
+from grampus.ledger.runs.dataset_rows import VersionKey, latest_key
 from grampus.ledger.runs.partition_rows import IN_VERSION, query_states
 from grampus.ledger.runs.queries.dataset_writers import find_writing_workflows
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -90,11 +91,24 @@ class DateSearch:
     def of_reader(self, reader: Reader) -> list[AwaitedDate]:
         """Returns the earliest date first."""
         found: dict[tuple[int, str], AwaitedDate] = {}
-        for read in reader.reads:
+        for read in (*reader.reads, *self._later_reads(reader)):
             if reader.date is not None and read.selectors and not read.is_latest:
                 for each in self._of_read(read, *reader.date):
                     found.setdefault((each.tick, each.schedule), each)
         return [found[key] for key in sorted(found)]
+
+    def _later_reads(self, reader: Reader) -> Iterator[PartitionRead]:
+        """An atomic run keeps its datasets from its first write to its end, so the dates before it
+        couldn't write them any more. Each of its writers waits for what the run reads of them."""
+        own, top = reader.levels[0], reader.levels[-1]
+        if reader.date and own.graph.task(own.idx).writes and find_atomic(self._db, own.run):
+            uses = read_date_names(self._queries, *reader.date, top.run)
+            written = {use.dataset for use in uses if use.is_write}
+            for use in uses:
+                if use.dataset in written and not (use.is_write or use.is_vague):
+                    entry = DatasetUse("reads", use.dataset, "")
+                    key = latest_key(self._db, use.dataset, "")
+                    yield PartitionRead(entry, use.selectors, (), use.is_latest, key)
 
     def _of_read(self, read: PartitionRead, own: str, own_tick: int) -> Iterator[AwaitedDate]:
         name, settled = read.key.name, set[tuple[str, int, str]]()

@@ -5,13 +5,16 @@ from __future__ import annotations
 from functools import cached_property, partial
 from typing import Literal, NamedTuple
 
+from grampus.domain.datasets.options import dataset_in
 from grampus.domain.scalars.duration import UNITS, format_duration
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.schedules.tick_names import describe_tick, tick_argument
 from grampus.domain.schedules.window import common_zone, tick_sources
 from grampus.ledger.date_states.awaited_dates import AwaitedDate, DateSearch
+from grampus.ledger.runs.dataset_flow.drafts import find_atomic
 from grampus.ledger.runs.dataset_flow.inputs import read_levels
+from grampus.ledger.runs.dataset_flow.turns import held_by
 from grampus.ledger.runs.queries.places import Places
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.waiting_runs import TO_READ, find_waiting, find_waiting_readers
@@ -58,6 +61,8 @@ class DateWaits:
         dates = [] if is_ready else self._search.of_waiting(wait.run, wait.index)
         if circle := _find_circle(self._queries, self._search, wait, dates):
             return DateWait("fail", storable_reason(_describe_circle(self._queries, circle)))
+        if why := _describe_held_dataset(self._queries, wait, dates):
+            return DateWait("fail", storable_reason(why))
         limit, watched = LIMIT_MS, [NOW_AND_THEN]
         if dates:
             text, first = describe_dates(self._queries, dates), _most_urgent(dates)
@@ -128,6 +133,19 @@ def _find_circle(
         for reader in find_waiting_readers(db, run, _MAX_STEPS):
             paths += ([*path, x] for x in search.of_waiting(*reader) if x.tick >= top.tick)
     return []
+
+
+def _describe_held_dataset(queries: RunQueries, wait: OpenWait, dates: list[AwaitedDate]) -> str:
+    """Returns "" unless an atomic run keeps a dataset from a date that it waits for."""
+    atomic = find_atomic(queries.database, wait.run) if dates else None
+    held = held_by(queries.database, atomic.run) if atomic else ()
+    for date in (each for each in dates if dataset_in(each.partition) in held):
+        return (
+            f"it reads {date.partition} from {_name(queries, date)[0]}, which can't write it until"
+            " this atomic run has ended. Run that date first. To keep dates in order, let the"
+            f" workflow begin with `wait: {{after: {workflow_of(date.schedule)}, tick: previous}}`"
+        )
+    return ""
 
 
 def _describe_circle(queries: RunQueries, circle: list[AwaitedDate]) -> str:

@@ -55,7 +55,7 @@ async def store_partitions(
     if named.error:
         return Condition("fail", named.error)
     rows, found = named.rows, Lack("go")
-    if work.task.reads:
+    if work.task.reads or work.writes_drafts:
         found = await reads.query_with_retries(_judge_reads, work, rows, clock.now())
     if found.empty:
         rows = [msgspec.Raw(msgspec.json.encode(_decode(rows[0]) | found.empty)), *rows[1:]]

@@ -15,6 +15,7 @@ from grampus.domain.run import Value
 from grampus.domain.templates.references import References, TemplateError
 from grampus.domain.templates.template import references_in
 from grampus.domain.workflow import Approve, StartWorkflow, Task
+from grampus.ledger.runs.dataset_flow.drafts import find_atomic
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.sub_runs import has_sub_run
 from grampus.ledger.runs.queries.windows import read_covered, read_started_workflow, read_window
@@ -57,6 +58,8 @@ class OpenWork(Struct, frozen=True):
     tick_covered: int | None = None
     #: The reads that have to name their date's own partitions.
     dated_reads: Sequence[DatedRead] = ()
+    #: True if it writes the drafts of an atomic run.
+    writes_drafts: bool = False
 
 
 def open_work(queries: RunQueries, limit: int) -> list[tuple[str, int, int]]:
@@ -143,4 +146,5 @@ def _read(queries: RunQueries, run: str, index: int, opened: int) -> OpenWork | 
         arguments,
         read_covered(queries, run, graph, window),
         find_dated_reads(queries, graph, run, index) if kind == "decide" else (),
+        bool(task.writes) and find_atomic(db, run) is not None,
     )
