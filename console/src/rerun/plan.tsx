@@ -167,5 +167,5 @@ export function PlanDialog(props: PlanDialogProps) {
 export const withoutFlags = (text: string): string =>
   text
     .split(". ")
-    .filter((sentence, index) => index === 0 || !/ --(from|task) /.test(sentence))
+    .filter((sentence, index) => index === 0 || !/ --(from |task |keep-results$)/.test(sentence))
     .join(". ")

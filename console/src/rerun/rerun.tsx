@@ -12,6 +12,8 @@ import { go, href, runPath } from "../routes/hash"
 import { Notes, PlanDialog, Steps, Warnings } from "./plan"
 import { usePlan } from "./use_plan"
 
+const KEEP_ADVICE = "--keep-results"
+
 /** Returns the version that a new run would use, or undefined while it is being read. */
 export function useNewestVersion(run: Run, isNeeded = true): number | undefined {
   const { data, error } = useRead<Workflow>(
@@ -32,6 +34,7 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
   const [selected, setSelected] = useState(tasks)
   const [keepsVersion, setKeepsVersion] = useState(false)
   const [dependents, setDependents] = useState(false)
+  const [keepsResults, setKeepsResults] = useState(false)
   const newest = useNewestVersion(run)
   const isOutdated = newest !== undefined && newest > run.version
   const version = isOutdated && !keepsVersion ? newest : run.version
@@ -45,6 +48,7 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
     like: run.id,
     version,
     unfinished: true,
+    ...(keepsResults && { keep_results: true }),
     ...options,
   }
   const plan = usePlan<RerunPlan>("runs:plan", { ...body, in_place: inPlace }, newest !== undefined)
@@ -99,6 +103,16 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
             onChange={() => setKeepsVersion(!keepsVersion)}
           />
           Use the newest code instead of version {run.version}
+        </label>
+      )}
+      {!inPlace && (keepsResults || plan.data?.obstacle?.includes(KEEP_ADVICE)) && (
+        <label className="start-form-null">
+          <input
+            type="checkbox"
+            checked={keepsResults}
+            onChange={() => setKeepsResults(!keepsResults)}
+          />
+          Keep the results of tasks whose code has changed
         </label>
       )}
       {plan.data && <Steps steps={plan.data.steps} omitted={plan.data.omitted} />}

@@ -86,8 +86,8 @@ class Project:
         self.diary.write_text("")
         return sorted(lines)
 
-    def rerun(self, run, *tasks):
-        return self.client.wait(self.client.rerun(run, tasks).id, timeout=120)
+    def rerun(self, run, *tasks, **options):
+        return self.client.wait(self.client.rerun(run, tasks, **options).id, timeout=120)
 
     def retry(self, run, tasks):
         self.client.retry(run, tasks)
@@ -192,6 +192,21 @@ def FLOW():
 
 @in_turn
 @both_kinds
+def test_a_retry_with_new_code_asks_about_the_results_of_the_old(project, dynamic):
+    run = project.start(f"""
+@workflow(dynamic={dynamic})
+def FLOW():
+    return report([fetch(1), load("bad")])
+""")
+    project.fix()
+    project.edit('f"fetch:{x}"', 'f"new:{x}"')
+    said = project.cli("run", "retry", run.id, "--latest", code=4)
+    assert "--keep-results" in said
+    assert project.report(project.rerun(run, *advised(said))) == ["new:1", "load:bad"]
+
+
+@in_turn
+@both_kinds
 def test_only_failed_and_selected_elements_run(project, dynamic):
     run = project.start(f"""
 @workflow(dynamic={dynamic}{"" if dynamic else ", on_failure='continue'"})
@@ -201,7 +216,9 @@ def FLOW():
     project.fix()
     assert any("was edited" in step.reason for step in project.client.plan_rerun(run).steps)
     expected = ["load:a", "load:bad", "load:c"]
-    fixed = project.rerun(run)
+    with pytest.raises(Refused, match=r"the code of load.* has changed"):
+        project.rerun(run)
+    fixed = project.rerun(run, keep_results=True)
     assert (project.report(fixed), project.calls()) == (expected, ["load:bad", "report"])
     third = project.rerun(project.rerun(fixed, "report"), "load.2")
     assert (project.report(third), project.calls()) == (expected, ["load:c", "report", "report"])
@@ -302,7 +319,7 @@ def FLOW():
 """)
     project.fix()
     project.edit("    stamped =", "    grampus.sleep('1ms')\n    stamped =")
-    assert project.report(project.rerun(run, "report")) == project.report(run)
+    assert project.report(project.rerun(run, "report", keep_results=True)) == project.report(run)
     assert project.calls() == ["report"]
 
 
@@ -417,7 +434,7 @@ def FLOW(x: str = "a"):
     project.fix()
     assert latest in commands_in(cli(*retry, "--wait", code=1))
     project.calls()
-    cli(*latest, "--wait")
+    cli(*latest, "--keep-results", "--wait")
     assert project.calls() == ["load:bad", "report"]
 
     # The first run has been replaced, so it must not load again.
@@ -541,7 +558,7 @@ def FLOW():
 """)
     project.fix()
     project.edit('fit("a"), ', "")
-    fixed = project.rerun(run)
+    fixed = project.rerun(run, keep_results=True)
     assert project.report(fixed) == ["badbad"]
     assert project.report(project.rerun(fixed, "fit")) == ["bad"]
 

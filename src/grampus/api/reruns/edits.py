@@ -1,18 +1,21 @@
-"""Finds the reused tasks whose code has been edited, so that a plan can mention them."""
+"""Finds the reused tasks whose code has been edited, for plans and for retries with new code."""
 
 from __future__ import annotations
 
-import ast
-import asyncio
-from collections import defaultdict
+import re
+from collections.abc import Sequence
 
 from grampus.api.backend import Backend
 from grampus.api.definitions.code import Code, read_code
 from grampus.api.reruns.preview import Line
-from grampus.domain.reruns.plan import Step
-from grampus.domain.workflow import Notebook, Python, Sql, Task
+from grampus.api.reruns.task_code import TaskCode
+from grampus.domain.reruns.plan import Obstacle, Step
+from grampus.domain.reruns.selection import Selection
 
 _EDITED = "its code was edited, so select it if the edit matters"
+#: An error names at most so many tasks.
+_MAX_NAMED = 20
+_CALL_NUMBER = re.compile(r"\.\d+$")
 
 
 class Edits:
@@ -20,69 +23,47 @@ class Edits:
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
-        self._sources: dict[str | None, _Sources] = {}
+        self._code: dict[str | None, TaskCode] = {}
 
     async def step_of(self, line: Line) -> Step:
         """Returns the step, with a mention of the edit if there was one."""
-        if line.task is None or line.bundles[0] == line.bundles[1]:
-            return line.step
-        old, new = [await (await self._of(each)).code_of(line.task) for each in line.bundles]
-        if old == new:
+        if not await self._has_other_files(line):
             return line.step
         return line.step._replace(reason="; ".join(filter(None, (line.step.reason, _EDITED))))
 
-    async def _of(self, bundle: str | None) -> _Sources:
-        if bundle not in self._sources:
-            self._sources[bundle] = _Sources(await read_code(self._backend, bundle) or Code())
-        return self._sources[bundle]
+    async def find_obstacle(self, lines: Sequence[Line], selection: Selection) -> Obstacle | None:
+        """A retry with new code doesn't reuse results of the old, unless the user says so."""
+        if not selection.unfinished or selection.keeps_results:
+            return None
+        edited = list[str]()
+        for line in lines:
+            task = _CALL_NUMBER.sub("", line.step.name)
+            if task not in edited and len(edited) < _MAX_NAMED and await self._is_edited(line):
+                edited.append(task)
+        if not edited:
+            return None
+        results = "their results" if edited[1:] else "its result"
+        text = (
+            f"the code of {', '.join(edited)} has changed, but the retry would reuse {results}."
+            f" To keep {results}, add --keep-results"
+        )
+        return Obstacle(text, add=tuple(edited))
 
+    async def _is_edited(self, line: Line) -> bool:
+        """As in Airflow, a DAG's finished tasks stay finished."""
+        if line.tasks is None or line.tasks[1].airflow is not None:
+            return False
+        old, new = map(TaskCode.in_definition, line.tasks)
+        return old != new or await self._has_other_files(line)
 
-class _Sources:
-    def __init__(self, code: Code) -> None:
-        self._code = code
-        self._modules: dict[str, dict[str, list[ast.stmt]]] = {}
-        self._functions: dict[str, list[str]] = {}
+    async def _has_other_files(self, line: Line) -> bool:
+        if line.tasks is None or line.bundles[0] == line.bundles[1]:
+            return False
+        pairs = zip(line.tasks, line.bundles, strict=True)
+        old, new = [await (await self._of(bundle)).in_files(task) for task, bundle in pairs]
+        return old != new
 
-    async def code_of(self, task: Task) -> object:
-        """Returns a value that changes with the task's code."""
-        match task.action:
-            case Python(call=call):
-                if call not in self._functions:
-                    self._functions[call] = await asyncio.to_thread(self._function, call)
-                return self._functions[call]
-            case Sql(file=str(file)) | Notebook(file=str(file)) if file in self._code.files:
-                return self._code.files[file].CRC
-        return None
-
-    def _function(self, call: str) -> list[str]:
-        """Returns the function, and the helpers and constants of its module that it names."""
-        module, _, name = call.partition(":")
-        try:
-            if module not in self._modules:
-                self._modules[module] = self._definitions(module)
-            unused, found = dict(self._modules[module]), list[ast.stmt]()
-            found += unused.pop(name.partition(".")[0], ())
-            for statement in found:
-                for node in ast.walk(statement):
-                    if isinstance(node, ast.Name):
-                        found += unused.pop(node.id, ())
-            return [ast.dump(statement) for statement in found]
-        except (SyntaxError, ValueError, RecursionError, MemoryError):
-            return []
-
-    def _definitions(self, module: str) -> dict[str, list[ast.stmt]]:
-        path = module.replace(".", "/")
-        endings = f"/{path}.py", f"/{path}/__init__.py"
-        files = [name for name in self._code.files if f"/{name}".endswith(endings)]
-        text = self._code.text(min(files, key=len)) if files else None
-        found = defaultdict[str, list[ast.stmt]](list)
-        for statement in ast.parse(text or "").body:
-            match statement:
-                case ast.FunctionDef() | ast.AsyncFunctionDef() | ast.ClassDef():
-                    found[statement.name].append(statement)
-                case (
-                    ast.Assign(targets=[ast.Name(id=name)])
-                    | ast.AnnAssign(target=ast.Name(id=name))
-                ):
-                    found[name].append(statement)
-        return found
+    async def _of(self, bundle: str | None) -> TaskCode:
+        if bundle not in self._code:
+            self._code[bundle] = TaskCode(await read_code(self._backend, bundle) or Code())
+        return self._code[bundle]

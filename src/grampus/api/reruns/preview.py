@@ -40,8 +40,8 @@ class Line(NamedTuple):
     """A step whose name is the path from the top run."""
 
     step: Step
-    #: For reused results: its task, and the bundles of the earlier and the new version.
-    task: Task | None = None
+    #: For reused results: its task and its bundle, each in the earlier and the new version.
+    tasks: tuple[Task, Task] | None = None
     bundles: tuple[str | None, str | None] = (None, None)
 
 
@@ -176,12 +176,12 @@ def _add(preview: Preview, scope: _Scope, rerun: Rerun, version: int, path: str)
     bundles = rerun.before.workflow.bundle, graph.workflow.bundle
     for step in plan.steps:
         index = graph.index.get(step.name.partition(".")[0])
-        is_kept = step.action in ("reuse", "continue")
-        task = graph.tasks[index] if index is not None and is_kept else None
+        is_kept = step.action in ("reuse", "continue") and not step.lacks_results
+        tasks = _both_tasks(rerun, step, index) if index is not None and is_kept else None
         is_repeated = rerun.repeated & {step.name, step.name.partition(".")[0]}
         reason = "the run's drafts are replaced" if is_repeated else step.reason
         shown = step._replace(name=path + step.name, reason=reason)
-        preview.lines.append(Line(shown, task, bundles))
+        preview.lines.append(Line(shown, tasks, bundles))
         if index is not None and step.action in ("run", "continue"):
             preview.repeated.append(graph.tasks[index])
         if step.action != "continue" or step.earlier is None:
@@ -208,6 +208,11 @@ def _add(preview: Preview, scope: _Scope, rerun: Rerun, version: int, path: str)
             if offer.action == "reuse":
                 step = Step(path + offer.name, "reuse", f"from run {offer.source}")
                 preview.lines.append(Line(step))
+
+
+def _both_tasks(rerun: Rerun, step: Step, index: int) -> tuple[Task, Task]:
+    task = rerun.graph.tasks[index]
+    return task if step.earlier is None else rerun.before.tasks[task_index(step.earlier)], task
 
 
 def _callee_version(queries: RunQueries, caller: Graph, version: int, callee: str) -> int:

@@ -165,6 +165,12 @@ def retry(
     latest: Annotated[
         bool, typer.Option("--latest", help="Continue in a new run, with the newest version.")
     ] = False,
+    keep_results: Annotated[
+        bool,
+        typer.Option(
+            "--keep-results", help="With --latest: reuse results even if their code has changed."
+        ),
+    ] = False,
     dependents: Dependents = False,
     dry_run: DryRun = False,
     key: Annotated[
@@ -178,7 +184,8 @@ def retry(
     """Rerun the tasks that did not succeed in a finished run.
 
     Tasks that succeeded keep their results. The run keeps its version of the workflow, so add
-    --latest after you have deployed a fix. If a later run has succeeded for the same date or
+    --latest after you have deployed a fix. If you have also changed a task that succeeded, choose
+    between --from and --keep-results. If a later run has succeeded for the same date or
     `overlap_by` group, you get a warning, because the retry may replace its data.
 
     Exit codes with --wait: 0 the run succeeded, 1 failed, 5 was cancelled; 130 after Ctrl-C or
@@ -192,6 +199,8 @@ def retry(
     limit, task = wait_limit(timeout, wait), selected_tasks(tasks)
     if key is not None and not latest:
         raise UsageError("--key needs --latest, because only that starts a new run")
+    if keep_results and not latest:
+        raise UsageError("--keep-results needs --latest, because only that uses other code")
     with connect() as client:
         view = find_own_run(client, run)
         if latest and view.trial:
@@ -199,11 +208,17 @@ def retry(
 
             refuse_job(client, view)
         if dry_run:
-            plan = client.plan_rerun(view, task or (), in_place=not latest, dependents=dependents)
+            plan = client.plan_rerun(
+                view,
+                task or (),
+                in_place=not latest,
+                dependents=dependents,
+                keep_results=keep_results,
+            )
             print_plan(plan, output, dependents)
             return
         started = (
-            _rerun(client, view, task, key, dependents)
+            _rerun(client, view, task, key, dependents, keep_results)
             if latest
             else _retry(client, view, task, dependents)
         )
@@ -246,10 +261,17 @@ def _retry(client: Client, view: Run, task: str | None, dependents: bool) -> Ret
 
 
 def _rerun(
-    client: Client, view: Run, task: str | None, key: str | None, dependents: bool
+    client: Client,
+    view: Run,
+    task: str | None,
+    key: str | None,
+    dependents: bool,
+    keep_results: bool,
 ) -> Started:
-    plan = client.plan_rerun(view, task or ())
-    started = client.rerun(view, task or (), key=key, dependents=dependents)
+    plan = client.plan_rerun(view, task or (), keep_results=keep_results)
+    started = client.rerun(
+        view, task or (), key=key, dependents=dependents, keep_results=keep_results
+    )
     if not started.created:
         note(f"run {started.id} was already started by the same request")
         return started

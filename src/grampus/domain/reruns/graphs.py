@@ -199,7 +199,9 @@ class _Planner:
         if index in self._partly and index not in self._selected:
             reason = "only the elements that failed, or whose upstream elements run again"
         has_parts = outcome.elements or isinstance(self._tasks[index].action, StartWorkflow)
-        return Step(name, "continue" if has_parts else "run", reason, there)
+        if not has_parts:
+            return Step(name, "run", reason, there)
+        return Step(name, "continue", reason, there, lacks_results=not outcome.has_finished_parts)
 
     def _is_asked(self, index: int) -> bool:
         """Returns True if the selection covers everything that a task in the round would repeat.
@@ -242,7 +244,8 @@ class _Planner:
         if used := ", ".join(used_params(old, self._earlier.changed_params)):
             notes.append(f"it had a different {used}")
             warning = f"{reuses}, which had a different {used}"
-        return Step(name, "reuse", "; ".join(notes), there, warning)
+        lacks_results = not self._outcomes[index].has_succeeded
+        return Step(name, "reuse", "; ".join(notes), there, warning, lacks_results=lacks_results)
 
     def _changed_upstream(self, index: int) -> str:
         """In a mapped group, an element of an upstream task only affects the one after it."""

@@ -26,6 +26,8 @@ class Step(NamedTuple):
     starts_over: bool = False
     #: The user has selected it, or a part of it.
     is_selected: bool = False
+    #: It is reused or continued, but nothing of it has succeeded.
+    lacks_results: bool = False
 
 
 class Obstacle(NamedTuple):

@@ -26,17 +26,21 @@ class RerunOperations(StartOperations):
         *,
         key: str | None = None,
         dependents: bool = False,
+        keep_results: bool = False,
     ) -> Started:
         """Continues a finished run in a new run with the newest version.
 
         It runs `tasks`, whatever didn't succeed, and everything downstream, and reuses the other
-        results. Raises Refused if another finished task would have to run again.
+        results. Raises Refused if another finished task would have to run again, or if the code of
+        a task whose result it would reuse has changed.
 
         `key`: repeating the call with the same key starts no second run.
         `dependents`: once it has succeeded, also reruns the runs of other workflows that waited for
             this one or started after it.
+        `keep_results`: reuses results even if the code of their tasks has changed.
         """
         body = self._rerun_request(run, tasks) | {"unfinished": True, "dependents": dependents}
+        body["keep_results"] = keep_results
         return self._submit("/runs", body, key)
 
     def plan_rerun(

@@ -63,6 +63,8 @@ async def plan_rerun(
         preview_rerun, source.id, version, body.selection, params, rights.visible, drafts
     )
     edits, obstacle = Edits(backend), preview.obstacle
+    if obstacle is None and not drafts:
+        obstacle = await edits.find_obstacle(preview.lines, body.selection)
     found = await backend.reads.query(
         dependents_of_run, source.id, preview.running(), rights.visible
     )

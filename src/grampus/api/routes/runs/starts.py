@@ -28,6 +28,7 @@ from grampus.api.requests.runs_by_hand import check_run_by_hand, may_write
 from grampus.api.reruns.dependent_backfills import (
     with_dependents_of_run,
 )
+from grampus.api.reruns.edits import Edits
 from grampus.api.reruns.preview import check_plan
 from grampus.api.responses import respond
 from grampus.api.rights.rights import Rights, TheRights
@@ -159,6 +160,8 @@ async def submission(
         plan = await check_plan(
             backend, source.id, workflow.version, body.selection, params, rights.visible
         )
+        if edited := await Edits(backend).find_obstacle(plan.lines, body.selection):
+            raise Refused(edited.message())
         command = SubmitPart(
             **msgspec.structs.asdict(command),
             source=source.id,

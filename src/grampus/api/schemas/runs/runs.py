@@ -75,8 +75,8 @@ class LikeOptions(Request):
     )
     keep_results: bool = Field(
         default=False,
-        description="With `from`: reuse earlier results even if they depend on a param that has"
-        " changed. The run gets a warning. Otherwise such a request is a conflict.",
+        description="Reuse earlier results even if they depend on a param that has changed, or with"
+        " `unfinished`, if their task's code has changed. Otherwise such a request is a conflict.",
     )
     resume: bool = Field(
         default=False,
