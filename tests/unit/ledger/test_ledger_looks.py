@@ -9,6 +9,7 @@ import pytest
 from grampus.domain.definition.polling import NOT_YET_EXIT
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Retry, Shell, Task, Wait, Workflow
+from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
     CancelRun,
@@ -21,6 +22,7 @@ from grampus.ledger.runs.commands import (
 )
 from grampus.ledger.runs.flow_commands import CancelTask, ExpireLooks
 from grampus.ledger.runs.queries.work.looks import look_times
+from grampus.ledger.versions import newest
 from grampus.scheduler.core.waiting_reasons.explain import explain
 from tests.support.worlds.world import World
 
@@ -235,6 +237,22 @@ def test_it_says_what_it_waits_for_and_how_long() -> None:
     assert reason.text == (
         "file: not yet: 3 of 4; checked 12s ago on w1, again in 18s, gives up in 59m48s"
     )
+
+
+def test_a_file_that_is_still_for_ten_seconds_before_the_limit_counts() -> None:
+    world = World()
+    world.propose(RaiseVersion(world.now, newest()))
+    content = Workflow("w", (Task("a", Wait(file="/in/a"), timeout=25 * SECOND),)).content()
+    world.propose(ApplyWorkflow2(world.now, "w", 5, pack_definition(content)))
+    world.propose(SubmitRun(world.now, "r", "w", 1, b"{}", "x", 0, began := world.now))
+    for exception in ("NotYet", "StillGrows"):
+        world.turn()
+        key, _ = world.attempts.popitem()
+        fields = AttemptState.FAILED, world.now, NOT_YET_EXIT, "", (exception,), None, 0, 0
+        world.propose(ReportAttempt(world.now, *key, *fields))
+        state, world.now = world.ledger.database.one("SELECT state, due FROM task_run")
+        assert state == "RETRYING"
+    assert world.now == began + 25 * SECOND
 
 
 def test_a_wait_looks_again_soon_while_its_file_grows() -> None:

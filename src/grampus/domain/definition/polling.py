@@ -37,6 +37,14 @@ def next_look(task: Task, exception: Sequence[str]) -> int:
     return poll_interval(task) or 0
 
 
+def last_chance(task: Task, exception: Sequence[str], now: int, limit: int) -> int:
+    """Returns the latest time for the next look. A new file takes two looks, so the first of them
+    comes early enough before the time `limit`."""
+    is_absent = isinstance(task.action, Wait) and STILL_GROWS not in exception
+    early = limit - GROWTH_INTERVAL_MS
+    return early if is_absent and now < early else limit
+
+
 def describe_wait(task: Task) -> str:
     """Describes the condition for which a task waits, as the end of a sentence."""
     wait = task.action

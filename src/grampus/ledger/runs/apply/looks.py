@@ -8,11 +8,12 @@ task is TIMED_OUT, whatever its attempt does after that.
 
 from __future__ import annotations
 
-from grampus.domain.definition.polling import NOT_YET_EXIT, looking_limit, next_look
+from grampus.domain.definition.polling import NOT_YET_EXIT, last_chance, looking_limit, next_look
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.run import AttemptState, RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.workflow import Wait
+from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.airflow_rows import read_ending
 from grampus.ledger.runs.apply.flow import BY_RULE, Flow, may_start
 from grampus.ledger.runs.apply.maps import CANCELLED, is_halted
@@ -83,6 +84,8 @@ def end_look(
         task = graph.task(index)
         delay = max(next_look(task, command.exception), least_delay(task, command))
         due = min(at + delay, look.due)
+        if tx.version >= DATES_VERSION:
+            due = min(due, last_chance(task, command.exception, at, look.due))
         if graph.is_airflow and (wanted := read_ending(tx.db, row.id, index, attempt).due):
             due = min(max(at, wanted), look.due)
         make_ready(
