@@ -91,13 +91,20 @@ class History:
             self.failed.append(run)
 
     def retry(self):
-        if run := self.take(self.failed):
+        if (run := self.take(self.failed)) and not self.is_covered(self.runs[run][0]):
             self.world.retry(run)
             self.active.append(run)
 
     def rerun(self):
         tick = self.chance.choice(list(self.starts))
-        self.started(self.world.by_hand(datetime.fromtimestamp(tick / 1000, UTC).isoformat()), tick)
+        if not self.is_covered(tick):
+            when = datetime.fromtimestamp(tick / 1000, UTC).isoformat()
+            self.started(self.world.by_hand(when), tick)
+
+    def is_covered(self, tick):
+        """Any other date has to be able to run again."""
+        loads = [*self.successes, *(self.runs[run] for run in self.active)]
+        return any(tick and end and since and since < tick < end for end, since in loads)
 
     def without_tick(self):
         self.started(self.world.by_hand(), None)

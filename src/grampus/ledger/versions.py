@@ -72,6 +72,7 @@ from grampus.ledger.run_warnings import handlers as run_warnings
 from grampus.ledger.runs.apply import handlers as runs_handlers
 from grampus.ledger.services import handlers as services
 from grampus.ledger.subject import Chain, Handler, Subject, compose, handlers_of
+from grampus.ledger.tick_windows.covered_dates import COVERED_DATES
 from grampus.ledger.topics import handlers as topics
 from grampus.ledger.vault import handlers as vault
 from grampus.ledger.windows import handlers as windows
@@ -100,7 +101,7 @@ SUBJECTS: tuple[Subject, ...] = (
     services.SCOPES,
     deployments.SOURCES, HOMES,
     run_warnings.WARNINGS,
-    BATCHES,
+    BATCHES, COVERED_DATES,
     outputs.OUTPUTS,
     experiments.CURVES,
     elastic.EPHEMERAL,

@@ -295,6 +295,8 @@ class Report(Struct, frozen=True, array_like=True, tag="report"):
     #: Like `datasets`, for those that are partitioned.
     partitioned: Annotated[tuple[PartitionedChange, ...], Meta(max_length=MAX_TASK_DATASETS)] = ()
     transfers: Transfers | None = None
+    #: `tick` or `tick_start` if the task has read that from `context()`.
+    read_tick: Annotated[str, Meta(max_length=20)] = ""
 
 
 class Reports(Struct, frozen=True, array_like=True, tag="reports"):

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import datetime
+import functools
 import json
 import os
+import sys
 from collections.abc import Mapping
+from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -84,6 +87,37 @@ class Context:
             object.__setattr__(self, "tick_end", self.tick)
 
 
+class _TickField:
+    """Tells the cluster that a task uses its tick, which no definition shows for `context()`."""
+
+    def __init__(self, name: str, reported: str) -> None:
+        self._name, self._reported = name, reported
+
+    def __get__(self, instance: Context | None, owner: type | None = None) -> Any:
+        if instance is None:
+            return self
+        # Printing the context isn't a use, and its own methods only copy the tick.
+        is_own = sys._getframe(1).f_code.co_name in ("__repr__", "__post_init__")
+        if not is_own and LOCAL.get() is None:
+            _report_tick(os.environ.get("GRAMPUS_METRICS", ""), self._reported)
+        return vars(instance)[self._name]
+
+    def __set__(self, instance: Context, value: datetime.datetime) -> None:
+        vars(instance)[self._name] = value
+
+
+@functools.lru_cache(maxsize=2)
+def _report_tick(stream: str, name: str) -> None:
+    """Each attempt has its own stream, so the cache leaves it one line for each name."""
+    from grampus.domain.tracking.metric_lines import TICK_FIELD
+    from grampus.tasks.reports.run_warnings import append_warning
+
+    with suppress(OSError):
+        append_warning(stream, name, TICK_FIELD)
+
+
+for _name, _reported in (("tick", "tick"), ("tick_end", "tick"), ("tick_start", "tick_start")):
+    setattr(Context, _name, _TickField(_name, _reported))
 watch_fields(Context)
 
 

@@ -5,7 +5,7 @@ import pytest
 from grampus.domain.flow.used_ticks import use_in
 from grampus.domain.schedules.tick_use import Grain, TickUse
 from grampus.domain.workflow import Param, Schedule, Shell, StartWorkflow, Task, Wait
-from grampus.ledger.tick_windows.dated import read_tick_use
+from grampus.ledger.runs.tick_uses import read_tick_use
 from tests.support.worlds.dates_world import Dates, tick
 
 HOURLY = Schedule("0 * * * *", tz="Europe/Paris")

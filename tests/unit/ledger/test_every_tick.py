@@ -1,14 +1,23 @@
 """Rules 1 and 6 of data: a dated workflow gets every tick, and a period waits for all ticks."""
 
 import asyncio
+from datetime import datetime
+from unittest.mock import Mock
 
 import pytest
 
+from grampus.api.definitions.schedule_changes import describe_schedule_changes
 from grampus.api.routes.runs.starts import StartRequest, submission
 from grampus.domain.schedules.tick_rules import with_tick_rules
+from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.workflow import Param, Schedule, Shell, Task
 from grampus.ledger.date_states.states import read_states
 from grampus.ledger.runs.queries.windows import find_window
+from grampus.ledger.runs.tick_uses import read_tick_use
+from grampus.ledger.tick_windows.earlier_ticks import judge_earlier_ticks, list_earlier_schedules
+from grampus.protocol import Report
+from grampus.scheduler.workers.reports import ReportWriter
+from grampus.sdk.context import Context
 from tests.support.worlds.dates_world import ADMIN, Dates, tick
 from tests.support.worlds.deadline_world import HOUR
 from tests.support.worlds.following_world import text
@@ -54,6 +63,10 @@ class Site(Dates):
     def ticks(self, name="load"):
         return [text(run.tick) for run in self.of(name)]
 
+    def remarks(self, name):
+        workflow = self.queries().workflow(name).definition
+        return describe_schedule_changes(self.queries(), workflow, self.now)
+
     def states(self):
         dates = read_states(self.queries(), self.now).dates
         return {(name, text(when)): each.state for (name, when), each in dates.items()}
@@ -98,6 +111,47 @@ def test_a_schedule_from_before_the_upgrade_skips_until_it_is_published_again(si
     assert site.ticks() == ["21 06:00", "21 12:00", "21 18:00"]
 
 
+def test_a_condition_and_the_plan_say_what_publishing_again_changes(site):
+    site.is_upgraded = False
+    site.add("load", cron(), EXACT)
+    site.add("check", cron(), PLAIN)
+    site.add("summary", per())
+    site.add("report", None, *waiting("load", period="yesterday"))
+
+    def listed():
+        names = list_earlier_schedules(site.queries(), None)
+        return {name for name in names if judge_earlier_ticks(site.queries(), name)}
+
+    assert listed() == {"load", "summary", "report"}
+    site.is_upgraded = True
+    site.add("load", cron(missed="latest"), EXACT)
+    assert site.remarks("load") == ["the ticks of load queue (`overlap: skip` before)"]
+    assert listed() == {"summary", "report"}
+
+
+@pytest.mark.parametrize("field", ["tick", "tick_start", "run", "__repr__"])
+def test_a_task_that_reads_its_tick_from_the_context_makes_it_dated(
+    site, field, monkeypatch, tmp_path
+):
+    site.add("load", cron(), PLAIN)
+    site.until("11-20T18:00")
+    monkeypatch.setenv("GRAMPUS_METRICS", str(stream := tmp_path / "metrics"))
+    stream.touch()
+    context = Context("r", "load", 1, "load", 1, 1, datetime(2026, 11, 20), {})
+    repr(context) if field == "__repr__" else getattr(context, field)
+    reader = StreamReader()
+    assert not list(reader.points(stream.read_bytes().splitlines()))
+    writer = ReportWriter(Mock(), Mock(now=lambda: site.now))
+    writer.knows_dates = lambda: True
+    report = Report(*next(iter(site.attempts)), "SUCCEEDED", 0, read_tick=reader.read_tick)
+    if command := writer._tick_read(report):
+        site.do(command)
+    site.outage("11-22T07:00")
+    assert site.ticks() == (ALL if field.startswith("tick") else [ALL[0], ALL[-1]])
+    use = read_tick_use(site.ledger.database, site.queries().graph, "load")
+    assert use.has_window == (field == "tick_start")
+
+
 def test_a_schedule_catches_up_if_another_workflow_has_made_it_dated(site):
     site.add("load", cron(), PLAIN)
     site.add("report", cron(), *waiting("load"))
@@ -120,6 +174,8 @@ def test_a_daily_load_that_is_moved_to_later_runs_its_date_once(site, task, is_r
     site.add("report", cron("0 7 * * *"), *waiting("load"))
     site.nights("11-21T03:00")
     site.add("load", cron("0 6 * * *"), task)
+    (remark,) = site.remarks("load")
+    assert ("second run" if is_repeated else "is skipped") in remark
     site.nights("11-22T08:00")
     assert site.ticks() == ["21 02:00", *["21 06:00"] * is_repeated, "22 06:00"]
     assert [run.state for run in site.of("report")] == ["SUCCEEDED"] * 2

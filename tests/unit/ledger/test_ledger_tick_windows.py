@@ -1,19 +1,29 @@
 """Windows meet across a change of schedule, and `tick.covered` stops at the first gap."""
 
+import asyncio
 from datetime import datetime
 
+import msgspec
 import pytest
 
 from grampus import cron, shell, task, template, workflow
+from grampus.api.routes.runs.starts import StartRequest, submission
+from grampus.domain.reruns.selection import Selection
 from grampus.domain.validation.workflow import finish
 from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Param, Python, Schedule, StartWorkflow, Task, Wait, Workflow
 from grampus.errors import UsageError
-from grampus.ledger.alerts.commands import AddAlertRule
-from grampus.ledger.runs.commands import DeleteWorkflow, SubmitTrial, pack_definition
+from grampus.ledger.runs.commands import (
+    DeleteWorkflow,
+    Refusal,
+    RetryRun,
+    SubmitTrial,
+    pack_definition,
+)
+from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.tick_windows import rows
 from tests.support.worlds.coverage_world import CATCHING_UP, Loads
-from tests.support.worlds.dates_world import tick
+from tests.support.worlds.dates_world import ADMIN, tick
 from tests.support.worlds.deadline_world import DAY
 from tests.support.worlds.waiting_world import LOAD, at
 
@@ -43,10 +53,11 @@ def covered_at(world, day):
 @pytest.mark.parametrize("hour", [1, 5])
 def test_a_backfill_continues_where_the_old_schedule_has_stopped(world, hour, reverse):
     load(world, "11-01", "11-02")
-    world.plan_by(at(hour))
+    world.plan_by(at(hour), LOAD)
     starts = [tick("11-02 02:00"), tick(f"11-03 0{hour}:00")]
     assert load(world, "11-03", "11-04", reverse=reverse) == starts
     assert load(world, "11-03", "11-04", selected="all") == starts
+    world.plan_by(at(hour))
     assert covered_at(world, "11-06") == tick(f"11-04 0{hour}:00")
 
 
@@ -84,7 +95,7 @@ def test_a_time_that_a_user_chose_is_no_previous_tick(world):
 def test_renamed_schedules_are_told_apart_by_their_params(world):
     def plan(**hours):
         schedules = {x: at(hour, params={"region": x[:2]}) for x, hour in hours.items()}
-        world.add("load", schedules, CATCHING_UP, params=(Param("region", default=""),))
+        world.add("load", schedules, LOAD, params=(Param("region", default=""),))
 
     plan(eu=2, us=8, jp=9)
     world.until("11-21 12:00")
@@ -265,10 +276,6 @@ def test_the_template_is_refused_where_nothing_would_render_it():
         template("{{ tick.covered }}")
 
 
-def warnings_of(world, run):
-    return [each.text for each in world.queries().run(run).warnings]
-
-
 @pytest.fixture(params=[CATCHING_UP, Task("call", StartWorkflow("inner"))], ids=["own", "nested"])
 def failed(world, request):
     """The failed run of 2 November, which follows a success."""
@@ -282,73 +289,73 @@ def failed(world, request):
     return run
 
 
-OVERLAP = "from 2026-11-01 01:00:00 UTC to 2026-11-02 01:00:00 UTC"
+def refusal(world, command):
+    (answer,) = world.propose(command)
+    return answer.reason if isinstance(answer, Refusal) else ""
 
 
-@pytest.mark.parametrize("how", ["retry", "backfill"])
-def test_repeating_a_tick_that_was_caught_up_warns(world, failed, how):
-    load(world, "11-03")
-    assert warnings_of(world, world.last()) == []
-    world.do(AddAlertRule(world.now, ("warning",), "*", "team", "ann"))
+def repeat(world, failed, how):
+    """Returns the command that runs the date of a failed run again."""
     if how == "retry":
-        world.retry(failed)
-        assert OVERLAP in warnings_of(world, failed)[0]
-        world.finish()
-    else:
-        load(world, "11-02")
-    (text,) = warnings_of(world, failed if how == "retry" else world.last())
-    assert f"{OVERLAP}, which the tick of 2026-11-03" in text
-    if how == "retry":  # The runs of a backfill raise no alerts of their own.
-        assert world.ledger.database.value("SELECT text FROM alert") == text
+        return RetryRun(world.now, failed, "", "ann")
+    if how == "latest":
+        run = world.queries().run(failed)
+        fields = "load", run.version, msgspec.json.encode(run.params), "again", 0, run.tick
+        return SubmitPart(world.now, "again", *fields, failed, Selection((), True).text())
+    request = StartRequest(workflow="load", tick="2026-11-02")
+    return asyncio.run(submission(world.backend, "again", request, ADMIN))
 
 
-def test_a_failure_cautions_against_a_late_retry_but_a_prompt_one_is_fine(world, failed):
-    assert "only retry" in warnings_of(world, failed)[0]
-    world.retry(failed)
-    world.finish()
+each_repeat = pytest.mark.parametrize("how", ["retry", "latest", "by hand"])
+
+
+@each_repeat
+def test_a_date_that_a_later_one_has_covered_cannot_run_again(world, failed, how):
     load(world, "11-03")
-    assert not any(warnings_of(world, run.id) for run in world.of("load"))
+    reason = refusal(world, repeat(world, failed, how))
+    assert "is done, because the tick of 2026-11-03T01:00:00Z" in reason
+    assert world.covered(world.by_hand("2026-11-03")) == tick("11-01T02:00")
 
 
-@pytest.mark.parametrize("order", [1, -1])
+@pytest.mark.parametrize("selected", ["missing", "failed", "all"])
+def test_a_backfill_passes_over_a_covered_date(world, failed, selected):
+    load(world, "11-03")
+    assert load(world, "11-02", selected=selected) == []
+
+
+@each_repeat
+@pytest.mark.parametrize("failed", [CATCHING_UP], indirect=True)
+def test_a_date_cannot_run_while_a_later_one_is_loading_it(world, failed, how):
+    later = world.by_hand("2026-11-03")
+    assert f"grampus run wait {later}" in refusal(world, repeat(world, failed, how))
+    world.fail(later)
+    assert not refusal(world, repeat(world, failed, how))
+
+
 @pytest.mark.parametrize("loader", [CATCHING_UP, LOAD])
-def test_of_two_concurrent_ticks_the_second_to_succeed_warns(world, loader, order):
-    world.plan_by(at(2), loader)
-    load(world, "11-01")
-    first, second = [world.by_hand("2026-11-02"), world.by_hand("2026-11-03")][::order]
-    world.end_run(first)
-    world.end_run(second)
-    assert warnings_of(world, first) == []
-    expected = [True] if loader is CATCHING_UP else []
-    assert [OVERLAP in text for text in warnings_of(world, second)] == expected
+def test_ticks_that_load_from_it_take_turns(world, loader):
+    world.plan_by(at(2, tick_rules=True), loader)
+    world.backfill("load", "11-01", "11-03", max_parallel=3)
+    assert len(world.attempts) == (1 if loader is CATCHING_UP else 3)
+    world.finish()
+    if loader is CATCHING_UP:
+        runs = [run.id for run in world.of("load")]
+        assert [*map(world.covered, runs)] == [*map(world.start_of, runs)]
 
 
-def test_a_parent_of_other_workflows_gets_no_warning(world):
+def test_a_parent_of_other_workflows_can_repeat_its_dates(world):
     world.add("inner")
     world.plan_by(at(2), Task("call", StartWorkflow("inner")))
     load(world, "11-01", "11-03")
     world.plan_by(at(5), Task("call", StartWorkflow("inner")))
-    load(world, "11-02", selected="all")
-    assert not any(warnings_of(world, run.id) for run in world.of("load"))
+    assert load(world, "11-02", selected="all")
 
 
 @pytest.mark.parametrize("successor", [CATCHING_UP, LOAD])
-@pytest.mark.parametrize("how", ["retry", "rollback"])
-def test_a_version_from_before_the_template_is_warned_too(world, successor, how):
+def test_a_version_from_before_the_template_is_refused_too(world, successor):
     world.plan_by(at(2), LOAD)
     load(world, "11-01")
-    world.on_attempt = lambda *_: False
-    run = world.by_hand("2026-11-02")
-    world.finish()
-    assert warnings_of(world, run) == []
-    world.on_attempt = lambda *_: True
+    world.fail(run := world.by_hand("2026-11-02"))
     world.plan_by(at(2), successor)
     load(world, "11-03")
-    if how == "retry":
-        world.retry(run)
-    else:
-        world.plan_by(at(2), LOAD)
-        run = world.by_hand("2026-11-02")
-    world.finish()
-    expected = [True] if successor is CATCHING_UP else []
-    assert [OVERLAP in text for text in warnings_of(world, run)] == expected
+    assert bool(refusal(world, repeat(world, run, "retry"))) == (successor is CATCHING_UP)

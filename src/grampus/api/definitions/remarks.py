@@ -12,6 +12,7 @@ from grampus.api.definitions.followed_workflows import describe_followed
 from grampus.api.definitions.old_names import describe_dates
 from grampus.api.definitions.partial_waits import describe_partial_waits
 from grampus.api.definitions.resources import describe_resources
+from grampus.api.definitions.schedule_changes import describe_schedule_changes
 from grampus.api.definitions.secrets import describe_secrets
 from grampus.api.definitions.started_workflows import describe_started
 from grampus.domain.access.visible import Visible
@@ -31,6 +32,8 @@ async def remarks_on(backend: Backend, workflow: Workflow, created: bool, visibl
         await describe_started(backend, workflow),
     ]
     if created:
+        now = backend.clock.now()
+        notes += await backend.reads.query(describe_schedule_changes, workflow, now)
         notes += await backend.reads.query(describe_dates, workflow, visible)
         if team := await backend.reads.query(read_new_team, workflow.name):
             notes.append(

@@ -9,6 +9,7 @@ from typing import Any
 from grampus.api.backend import Backend
 from grampus.api.definitions.old_names import describe_uses
 from grampus.api.definitions.remarks import remarks_on
+from grampus.api.definitions.schedule_changes import describe_schedule_changes
 from grampus.api.deployments.differences import (
     CodeComparison,
     definition_diff,
@@ -16,6 +17,7 @@ from grampus.api.deployments.differences import (
 from grampus.api.schemas.workflows.deployments import DeploymentChange
 from grampus.domain.access.visible import Visible
 from grampus.domain.definition.file_changes import differs_beyond_files
+from grampus.domain.schedules.tick_rules import with_tick_rules
 from grampus.domain.workflow import Workflow
 from grampus.ledger.deployments.commands import RENAMED_TO, Changed, Published
 from grampus.ledger.deployments.queries import read_origin
@@ -51,8 +53,11 @@ class Plan:
             found["change"] = "new"
         elif result.created:
             found = await self._compare(workflow, result.before)
+            if self._dry_run:  # Otherwise they are among the remarks.
+                asked = workflow, backend.clock.now(), result.before
+                notes += await backend.reads.query(describe_schedule_changes, *asked)
             if found.get("definition") == "":
-                notes.append("the definition differs only in hidden values, such as a password")
+                notes.append(await self._describe_unseen(workflow, result.before))
             notes += await self._replaced(name, result.before)
         # Remarks about workflows that don't exist yet would be wrong before they are published.
         if not self._dry_run and (result.created or workflow.service is not None):
@@ -92,6 +97,13 @@ class Plan:
             if found["change"] == "changed":
                 found["definition"] = await asyncio.to_thread(definition_diff, old, new)
         return found
+
+    async def _describe_unseen(self, new: Workflow, before: int) -> str:
+        """Says why a definition counts as changed, although its text is the same."""
+        view = await self._backend.reads.query(RunQueries.workflow, new.name, before)
+        if view is not None and with_tick_rules(view.definition) != view.definition:
+            return "it was last published by an earlier release"
+        return "the definition differs only in hidden values, such as a password"
 
     async def _replaced(self, name: str, version: int) -> list[str]:
         origin = await self._backend.reads.query(read_origin, name, version)

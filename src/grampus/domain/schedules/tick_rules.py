@@ -28,7 +28,7 @@ def waits_for_all(wait: Wait) -> bool:
 
 
 def with_tick_rules(workflow: Workflow) -> Workflow:
-    """Sets `tick_rules` wherever it can make a difference. Airflow's DAGs have their own rules."""
+    """Sets `tick_rules` in schedules with ticks and in waits for periods. DAGs follow Airflow."""
     if workflow.airflow_rules:
         return as_in_earlier_release(workflow)
     marked = _with_schedules(workflow, _mark_schedule)
@@ -49,9 +49,9 @@ def _with_schedules(workflow: Workflow, change: Callable[[Schedule], Schedule]) 
 
 
 def _mark_schedule(schedule: Schedule) -> Schedule:
-    if schedule.cron is None and schedule.every is None:
-        return replace(_without_earlier_defaults(schedule), tick_rules=schedule.per is not None)
-    return replace(schedule, tick_rules=None in (schedule.missed, schedule.overlap))
+    if schedule.event is not None:
+        return _without_earlier_defaults(schedule)
+    return replace(schedule, tick_rules=True)
 
 
 def _mark_wait(task: Task) -> Task:

@@ -29,6 +29,8 @@ WITHDRAWN_FIELD = "withdrawn_warning"
 RETURNED_FIELD = "returned_paths"
 #: A line with this field has the attempt's rendered inputs.
 RENDERED_FIELD = "rendered_inputs"
+#: A line with this field says that the task has read its tick, and names the field of `context()`.
+TICK_FIELD = "read_tick"
 _MAX_REMARKS, _MAX_STORED = 1_000, 100_000
 _NOT_FINITE = ("NaN", "Infinity", "-Infinity")
 _MAX_WHOLE = 2**53
@@ -57,6 +59,8 @@ class StreamReader:
         self.warnings: dict[str, None] = {}
         self.returned_paths: dict[str, str] = {}
         self.stored_paths: dict[str, int] = {}
+        #: `tick_start` if the task has read that, otherwise `tick` or "".
+        self.read_tick = ""
         #: How many lines were not JSON objects, and the first names that gave no point.
         self.invalid_lines = 0
         self.skipped_names: dict[str, None] = {}
@@ -92,6 +96,8 @@ class StreamReader:
                 self.warnings[given] = None
         elif name == WITHDRAWN_FIELD and isinstance(given, str):
             self.warnings.pop(given, None)
+        elif name == TICK_FIELD and given in ("tick", "tick_start"):
+            self.read_tick = max(self.read_tick, str(given))
         elif name == RENDERED_FIELD and isinstance(given, list):
             return
         elif given is not None and len(self.skipped_names) < _MAX_REMARKS:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from grampus.domain.run import RunState
 from grampus.domain.scalars.stored_reason import storable_reason
+from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.commands import (
     FireBackfill,
     StartBackfill,
@@ -49,6 +50,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.trials import is_trial
 from grampus.ledger.runs.commands import CancelRun, RetryRun, SubmitRun
 from grampus.ledger.runs.replacements import newest_repair
+from grampus.ledger.tick_windows.dated import covered_among
 
 #: Maximum number of planned ticks of a backfill, and of backfills that have not finished.
 MAX_TICKS, MAX_UNFINISHED = 100_000, 100
@@ -268,6 +270,8 @@ def _run(tx: RunTransaction, command: FireBackfill, row: BackfillRow) -> str:
     """Creates the run of a tick, unless the tick got one after the leader made the command."""
     tick = command.tick
     assert tick is not None
+    if _is_covered(tx, row, tick):
+        return "passed"
     if (repair := read_repair(tx.db, row.id)) is not None:
         is_skipped = decide_tick(tx.db, repair, tick).action == "skip"
         return "passed" if is_skipped else _create(tx, command, row, tick)
@@ -285,6 +289,9 @@ def _run_again(tx: RunTransaction, command: FireBackfill, row: BackfillRow) -> s
     )
     if state not in (FAILED, CANCELLED):
         return "passed"  # a user has retried the run
+    if _is_covered(tx, row, tick):
+        set_tick(tx, row.id, tick, run, SUCCEEDED)
+        return "passed"
     if other := _successor(tx, row, tick, run):
         # Running the backfill's older version would overwrite that run's results.
         set_tick(tx, row.id, tick, other, SUCCEEDED)
@@ -303,6 +310,12 @@ def _run_again(tx: RunTransaction, command: FireBackfill, row: BackfillRow) -> s
         if not isinstance(answer, Refusal):
             return "run"
     return _create(tx, command, row, tick, replaced=run)
+
+
+def _is_covered(tx: RunTransaction, row: BackfillRow, tick: int) -> bool:
+    if tx.version < DATES_VERSION:
+        return False
+    return bool(covered_among(tx.db, tx.find_graph, row.schedule, [tick]))
 
 
 def _is_current(tx: RunTransaction, row: BackfillRow, tick: int) -> bool:

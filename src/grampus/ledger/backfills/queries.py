@@ -13,6 +13,7 @@ from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.schedules.schedule_names import find_schedule, schedule_of, time_zone_of
 from grampus.domain.schedules.window import TickSource, tick_sources
 from grampus.domain.workflow import Param, Schedule
+from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.follower_inputs import read_inputs
 from grampus.ledger.backfills.repair_rows import read_scope
 from grampus.ledger.backfills.rows import CANCELLED, PAUSED, REPAIR, RUNNING
@@ -21,6 +22,7 @@ from grampus.ledger.backfills.waits import why_waits
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.views import RunView
+from grampus.ledger.tick_windows.dated import covered_among
 
 _COLUMNS = (
     "id, seq, schedule, workflow, version, params, selected, first, last, ticks, max_parallel,"
@@ -159,6 +161,12 @@ def caused_by(queries: RunQueries, backfill: BackfillView) -> list[tuple[str, st
     """Returns the ID and workflow of each backfill that reruns this one's dependents."""
     sql = "SELECT id, workflow FROM backfill WHERE seq > ? AND cause = ? ORDER BY seq"
     return list(queries.database.query(sql, (backfill.seq, backfill.id)))
+
+
+def read_covered_ticks(queries: RunQueries, schedule: str, ticks: Sequence[int]) -> set[int]:
+    if not queries.has_version(DATES_VERSION):
+        return set()
+    return covered_among(queries.database, queries.graph, schedule, ticks)
 
 
 def read_results(queries: RunQueries, schedule: str, first: int, last: int) -> dict[int, int]:

@@ -28,9 +28,10 @@ from grampus.ledger.date_states.rows import Kind
 from grampus.ledger.links.leader_work import NOT_COMPUTABLE
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
+from grampus.ledger.runs.tick_uses import read_tick_use
 from grampus.ledger.succeeded_ticks.apply import MAX_TICKS, name_in_data
 from grampus.ledger.succeeded_ticks.upstreams import planned_for, read_done, read_follower_needs
-from grampus.ledger.tick_windows.dated import covered_ranges, read_tick_use
+from grampus.ledger.tick_windows.dated import covered_ranges
 
 #: The most ticks of one range. That is all that a backfill can have.
 _MAX_OF_RANGE = 100_000

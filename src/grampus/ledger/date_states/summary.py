@@ -12,7 +12,7 @@ from grampus.ledger.date_states.causes import Causes
 from grampus.ledger.date_states.declared import Declarations
 from grampus.ledger.date_states.states import DateState, DateStates, State, read_states
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.tick_windows.dated import read_tick_use
+from grampus.ledger.runs.tick_uses import read_tick_use
 
 #: Pages and monitors keep asking, so each reader remembers the templates that it has rendered.
 _declarations = WeakKeyDictionary[RunQueries, Declarations]()

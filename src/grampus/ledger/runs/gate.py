@@ -44,5 +44,7 @@ class Gate(NamedTuple):
 def run_limit(graph: Graph) -> int | None:
     """Returns the maximum number of active runs of the workflow. None means any number, also with
     `overlap: allow`."""
+    if graph.runs_alone:
+        return 1
     workflow = graph.workflow
     return None if workflow.overlap == "allow" else workflow.max_active_runs

@@ -47,6 +47,7 @@ from grampus.domain.workflow import (
     Notebook,
     PoolClaim,
     Python,
+    Schedule,
     Score,
     Serve,
     Shell,
@@ -208,6 +209,15 @@ class Graph:
     def uses_covered(self) -> bool:
         """True if a template uses `tick.covered`."""
         return self._uses_covered(self.workflow)
+
+    @cached_property
+    def runs_alone(self) -> bool:
+        """Two runs at once would both load from the same `tick.covered`."""
+        return any(each.tick_rules for each in self._schedules) and self.uses_covered
+
+    @property
+    def _schedules(self) -> list[Schedule]:
+        return list(filter(None, (self.workflow.schedule, *self.workflow.schedules.values())))
 
     @cached_property
     def can_read_covered(self) -> bool:
@@ -372,8 +382,7 @@ class Graph:
 
     @cached_property
     def _has_periods(self) -> bool:
-        schedules = filter(None, (self.workflow.schedule, *self.workflow.schedules.values()))
-        return any(each.per and each.tick_rules for each in schedules)
+        return any(each.per and each.tick_rules for each in self._schedules)
 
     @cached_property
     def _has_engines(self) -> bool:

@@ -39,7 +39,7 @@ from grampus.ledger.succeeded_ticks.earlier_reloads import record_early_reloads,
 from grampus.ledger.succeeded_ticks.events import DataWritten
 from grampus.ledger.succeeded_ticks.forgetting import forget_dates, is_hidden
 from grampus.ledger.tick_windows import coverage
-from grampus.ledger.tick_windows.overlaps import warn_of_overlap
+from grampus.ledger.tick_windows.earlier_overlaps import warn_of_overlap
 from grampus.ledger.tick_windows.succession import continue_schedules
 from grampus.storage.sqlite import Database
 

@@ -38,4 +38,4 @@ def forget_dates(tx: RunTransaction, name: str, version: int, at: int) -> None:
     if tx.version >= DATES_VERSION:
         sql = "DELETE FROM open_date WHERE schedule = ? OR schedule > ? AND schedule < ?"
         db.execute(sql, names)
-    forget_windows(db, name)
+    forget_windows(tx, name)

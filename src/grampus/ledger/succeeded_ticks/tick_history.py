@@ -24,9 +24,10 @@ from grampus.ledger.runs.dataset_flow.drafts import is_unpublished
 from grampus.ledger.runs.former_names import lives_of, with_workflow
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
+from grampus.ledger.runs.tick_uses import read_tick_use
 from grampus.ledger.succeeded_ticks.apply import last_deletion, name_in_data
 from grampus.ledger.succeeded_ticks.open_repairs import open_repairs
-from grampus.ledger.tick_windows.dated import covered_by, read_tick_use, same_date_as
+from grampus.ledger.tick_windows.dated import covered_by, same_date_as
 
 #: Maximum number of versions of a workflow that are searched for a tick which one of them planned.
 MAX_VERSIONS = 200

@@ -10,8 +10,8 @@ from grampus.domain.schedules.window import tick_sources
 from grampus.domain.workflow import Schedule
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
+from grampus.ledger.runs.tick_uses import read_tick_use
 from grampus.ledger.succeeded_ticks.tick_history import TickHistory
-from grampus.ledger.tick_windows.dated import read_tick_use
 
 
 def read_upstream(queries: RunQueries, name: str) -> Upstream:

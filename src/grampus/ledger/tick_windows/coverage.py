@@ -12,7 +12,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.events import RunStarted, RunSubmitted, TickDone
 from grampus.ledger.tick_windows import rows
-from grampus.ledger.tick_windows.overlaps import warn_of_overlap
+from grampus.ledger.tick_windows.earlier_overlaps import warn_of_overlap
 
 #: `earlier` is the run that this one continues, or whose task has started it.
 _STARTED = """

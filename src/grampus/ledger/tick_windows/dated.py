@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
+from collections.abc import Sequence
+
 from grampus.domain.schedules.tick_names import SAME_DATE
-from grampus.ledger.runs.tick_uses import read_tick_use as read_tick_use
+from grampus.ledger.runs.tick_uses import FindGraph, read_tick_use
 from grampus.storage.sqlite import Database
 
 #: The tick of a period is at the beginning of its window, so one at `loaded_from` is covered too.
@@ -27,6 +30,17 @@ def covered_ranges(db: Database, schedule: str, first: int, last: int) -> list[t
     """Does the same as `covered_by` for all ticks from `first` to `last`. The ticks strictly
     between the two times of a pair are covered by the second."""
     return list(db.query(_COVERING, (schedule, first, last)))
+
+
+def covered_among(
+    db: Database, find_graph: FindGraph, schedule: str, ticks: Sequence[int]
+) -> set[int]:
+    """Returns those that a backfill passes over. `ticks` are in order."""
+    ranges = covered_ranges(db, schedule, ticks[0], ticks[-1])
+    if not ranges or not read_tick_use(db, find_graph, schedule).catches_up:
+        return set()
+    slices = (slice(bisect_right(ticks, after), bisect_left(ticks, by)) for after, by in ranges)
+    return {tick for each in slices for tick in ticks[each]}
 
 
 def same_date_as(db: Database, schedule: str, tick: int) -> int | None:

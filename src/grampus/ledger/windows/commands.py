@@ -55,7 +55,20 @@ class AcceptWindows(AcceptTicks, frozen=True, tag="accept-windows"):
     start: int | None = None
 
 
-WindowCommand = WithWindows | FireTickWindow | FireDate | FireBackfillWindow | AcceptWindows
+class NoteTickRead(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="note-tick-read"
+):
+    """Records that an attempt has read its tick from `context()`, so that its workflow is dated."""
+
+    at: int
+    session: int
+    n: int
+    has_window: bool
+
+
+WindowCommand = (
+    WithWindows | NoteTickRead | FireTickWindow | FireDate | FireBackfillWindow | AcceptWindows
+)
 
 
 def with_window(command: SubmitRun | SubmitPart | FireFollower, window: Window) -> WithWindows:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.domain.schedules.tick_use import Grain
 from grampus.domain.schedules.window import Window
 from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.commands import FireBackfill
@@ -21,8 +22,16 @@ from grampus.ledger.windows.commands import (
     AcceptWindows,
     FireBackfillWindow,
     FireTickWindow,
+    NoteTickRead,
     WithWindows,
 )
+
+_NOTE_READ = """
+INSERT INTO tick_reader SELECT r.workflow, ?3, ?4 FROM attempt a CROSS JOIN run r ON r.id = a.run
+CROSS JOIN workflow_version v ON v.name = r.workflow AND v.version = r.version
+WHERE a.session = ?1 AND a.n = ?2 AND NOT v.trial
+ON CONFLICT DO UPDATE SET has_window = 1 WHERE ?4 AND NOT has_window
+"""
 
 
 def apply_with_windows(handlers: Handlers, tx: RunTransaction, command: WithWindows) -> object:
@@ -84,6 +93,10 @@ def accept_windows(handlers: Handlers, tx: RunTransaction, command: AcceptWindow
     return answer
 
 
+def note_tick_read(tx: RunTransaction, command: NoteTickRead) -> None:
+    tx.db.execute(_NOTE_READ, (command.session, command.n, int(Grain.EXACT), command.has_window))
+
+
 TICK_WINDOWS = Subject(
     contains={
         FireTickWindow: fire_with_window,
@@ -91,5 +104,9 @@ TICK_WINDOWS = Subject(
         AcceptWindows: accept_windows,
     },
 )
-FIRED_DATES = Subject(since=DATES_VERSION, contains={FireDate: fire_with_window})
+FIRED_DATES = Subject(
+    since=DATES_VERSION,
+    commands={NoteTickRead: note_tick_read},
+    contains={FireDate: fire_with_window},
+)
 WINDOWS = Subject(contains={WithWindows: apply_with_windows})

@@ -30,6 +30,7 @@ from grampus.ledger.runs.events import (
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.services.queries.exposure import list_exposed
+from grampus.ledger.tick_windows.earlier_ticks import judge_earlier_ticks, list_earlier_schedules
 from grampus.protocol.visits import MAX_COMMANDS
 from grampus.scheduler.core.placement.failing_workers import judge_failing
 from grampus.scheduler.core.scheduler import Scheduler
@@ -111,6 +112,9 @@ class Survey:
             among = None if self._earlier is None else sorted(changed)
             if (names := await self._query(list_earlier_users, among)) is None:
                 return []
+            for name in await self._query(list_earlier_schedules, among):
+                if condition := await self._query(judge_earlier_ticks, name):
+                    found[name] = condition
             for name in names:  # One at a time, because each may have to render templates.
                 if condition := await self._query(judge_earlier, name):
                     found[name] = condition

@@ -23,6 +23,7 @@ from grampus.ledger.proposer import Proposer
 from grampus.ledger.run_warnings.commands import AnnotateAttempt, RecordProcess, RecordTransfers
 from grampus.ledger.runs.commands import ReportAttempt
 from grampus.ledger.services.commands import ReportHealth
+from grampus.ledger.windows.commands import NoteTickRead
 from grampus.protocol import Ack, HealthAck, Message, Report
 from grampus.rpc.connection import Connection
 
@@ -47,6 +48,8 @@ class ReportWriter:
         self.propose: Callable[..., Awaitable[list[object]]] = proposer.propose
         #: Gets the session and the numbers of final reports when they are acknowledged.
         self.on_acknowledged: Callable[[int, list[int]], None] = lambda session, numbers: None
+        #: Says whether the ledger can record that a task has read its tick.
+        self.knows_dates: Callable[[], bool] = lambda: False
         self._proposer = proposer
         self._clock = clock
         #: Reports that are not proposed yet, each with its connection and the time of the reported
@@ -104,7 +107,8 @@ class ReportWriter:
             offers = [offer for _, report, _ in batch for offer in self._offers(report)]
             processes = [use for _, report, _ in batch if (use := self._process(report))]
             moved = [one for _, report, _ in batch if (one := self._transfers(report))]
-            before = (*kept, *annotations, *processes, *moved, *offers)
+            reads = [read for _, report, _ in batch if (read := self._tick_read(report))]
+            before = (*kept, *annotations, *processes, *moved, *reads, *offers)
             try:
                 answers = await self.propose(
                     *before, *(self._command(report, when) for _, report, when in batch)
@@ -155,6 +159,12 @@ class ReportWriter:
         if isinstance(report, ReportHealth) or not report.transfers:
             return None
         return RecordTransfers(self._clock.now(), report.session, report.n, report.transfers)
+
+    def _tick_read(self, report: Report | ReportHealth) -> NoteTickRead | None:
+        if isinstance(report, ReportHealth) or not report.read_tick or not self.knows_dates():
+            return None
+        has_window = report.read_tick == "tick_start"
+        return NoteTickRead(self._clock.now(), report.session, report.n, has_window)
 
     def _annotation(self, report: Report | ReportHealth) -> AnnotateAttempt | None:
         if isinstance(report, ReportHealth):

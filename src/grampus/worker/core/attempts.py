@@ -221,6 +221,7 @@ class Attempts:
         ended: Ended | None = None,
         stderr: int = 0,
         transfers: Transfers | None = None,
+        read_tick: str = "",
     ) -> None:
         """Removes a live attempt and creates its final report. `ended` is the notice of the warden,
         if there is one."""
@@ -257,6 +258,7 @@ class Attempts:
             cause=cause_of(attempt, state, ended),
             usage=usage_of(attempt, ended),
             transfers=add_transfers(attempt.record.transfers, transfers),
+            read_tick=read_tick,
         )
 
     def add_report(
@@ -282,6 +284,7 @@ class Attempts:
         cause: Cause = "",
         usage: Usage | None = None,
         transfers: Transfers | None = None,
+        read_tick: str = "",
     ) -> None:
         """Creates the final report of number `n`, which is not live (any more). `stderr` is the
         size of the log of an attempt that was not launched.
@@ -311,6 +314,7 @@ class Attempts:
             cause=cause,
             usage=usage,
             transfers=transfers,
+            read_tick=read_tick,
         )
         if ended is not None:
             report = replace(

@@ -189,6 +189,7 @@ class ResultRead(Struct, frozen=True):
     datasets: tuple[Change, ...] = ()
     columns: bytes = b""
     partitioned: tuple[PartitionedChange, ...] = ()
+    read_tick: str = ""
     transfers: Transfers | None = None
 
     def as_failure(self, error: str, exception: tuple[str, ...] = ()) -> ResultRead:

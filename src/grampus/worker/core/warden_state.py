@@ -197,6 +197,7 @@ class WardenState:
             warnings=read.warnings,
             cache=read.cache,
             transfers=read.transfers,
+            read_tick=read.read_tick,
             datasets=read.datasets if state is AttemptState.SUCCEEDED else (),
             partitioned=read.partitioned if state is AttemptState.SUCCEEDED else (),
             ended=attempt.ended,

@@ -204,6 +204,7 @@ class OutputReader:
             summary = await asyncio.to_thread(self._tracking.summary, staged.stem, stream)
             warnings += [*find_omissions(stream, summary), *stream.warnings]
             read = replace(read, summary=summary if summary.metrics or summary.params else None)
+            read = replace(read, read_tick=stream.read_tick)
         if staged.masks is not None:
             warnings = [staged.masks.mask_text(text) for text in warnings]
         read = replace(read, warnings=(*read.warnings, *warnings))

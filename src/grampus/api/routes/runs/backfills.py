@@ -86,6 +86,7 @@ from grampus.ledger.backfills.queries import (
     find_backfills,
     list_backfills,
     list_failures,
+    read_covered_ticks,
     read_results,
 )
 from grampus.ledger.backfills.repair_commands import BeginRepair
@@ -256,7 +257,9 @@ async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -
     for accepted in await backend.reads.query(plan_carry_over, view.name, backend.clock.now()):
         if accepted.name == body.workflow:
             results |= dict.fromkeys(accepted.ticks, DONE)
-    wanted = [tick for tick in ticks if is_wanted(body.only, results.get(tick, 0))]
+    covered = await backend.reads.query(read_covered_ticks, body.workflow, ticks)
+    results |= dict.fromkeys(covered, DONE)
+    wanted = [x for x in ticks if x not in covered and is_wanted(body.only, results.get(x, 0))]
     lacking = await without_inputs(backend, schedule, ticks if body.is_repair else wanted)
     skipped = describe_lacking(lacking, schedule.tz, rights.visible)
     runs = len(wanted) - len(lacking)

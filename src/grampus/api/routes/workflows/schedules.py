@@ -86,7 +86,7 @@ def schedule_answer(view: ScheduleView, held: str, outdated: int = 0) -> Schedul
         view,
         name=view.workflow,
         workflow=workflow_of(view.workflow),
-        schedule=msgspec.to_builtins(view.schedule),
+        schedule=msgspec.to_builtins(msgspec.structs.replace(view.schedule, tick_rules=False)),
         description=describe_schedule(view.schedule),
         tz=view.schedule.tz,
         next=time_text(tick),

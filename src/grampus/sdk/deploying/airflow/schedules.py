@@ -18,7 +18,7 @@ def dag_schedule(dag: DagFacts) -> Schedule | None:
         plain,
         start=plain.start if dag.start is None else local_text(dag.start, plain.tz),
         end=None if dag.end is None else local_text(dag.end, plain.tz),
-        missed="all" if dag.catchup else None,
+        missed="all" if dag.catchup else "latest",
         overlap="allow" if dag.catchup else "latest",
         paused=True,
         assets=dag.assets,

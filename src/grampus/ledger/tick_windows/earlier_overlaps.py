@@ -1,10 +1,11 @@
-"""Warns a run if `tick.covered` makes it and another tick load some of the same time."""
+"""Under apply version 14, warns a run if `tick.covered` makes two ticks load the same time."""
 
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
 from grampus.domain.run import RunState
+from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.rows.warning_rows import WHOLE_RUN, add_warning, withdraw_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import RunFinished, RunRetried, RunStarted
@@ -39,7 +40,7 @@ _AFTER_FAILURE = (
 def warn_of_overlap(tx: RunTransaction, event: RunStarted | RunRetried | RunFinished) -> None:
     """Only successes count as loaded, so of two concurrent runs, the second to end is warned."""
     run = event.run
-    if (row := tx.db.one(_LOAD, (run,))) is None:
+    if tx.version >= DATES_VERSION or (row := tx.db.one(_LOAD, (run,))) is None:
         return
     workflow, version, schedule, start, tick = row
     uses_covered = tx.graph(workflow, version).can_read_covered and any(
