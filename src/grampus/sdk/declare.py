@@ -428,7 +428,8 @@ def task(
     `writes`: datasets to change, with their folders. Writers take turns. A success adds a version,
         and a failed attempt changes nothing in the folder. Writers of different partitions, such as
         "sales/day={{ item }}", run in parallel. To start from an empty folder, write
-        {"folder": "data", "replace": True}. The task can also name other partitions
+        {"folder": "data", "replace": True}. It fails if it leaves no data where there was some,
+        unless you add "allow_empty": True. The task can also name other partitions
         of the dataset in `reads`, with another folder. Default: none.
     `description`: defaults to the first line of the docstring.
     """

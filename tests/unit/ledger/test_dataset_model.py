@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-from contextlib import suppress
 from copy import deepcopy
 
 import pytest
@@ -28,10 +27,6 @@ REPLACED_DRAFT = "it started over, without"
 KINDS = "append", "append", "replace", "keep", "read", "read", "read"
 
 
-class TooLateError(Exception):
-    """A repeated writer was refused, as it should be. The oracle can't go on from there."""
-
-
 class History:
     """Three dates of `load` run at once. `follows` follows it through `relay`, and `waits` waits
     for it. A trial runs beside them. In the end, a date is undone and repaired."""
@@ -49,7 +44,7 @@ class History:
         self.runs, self.seen = {}, {}
         #: The dates that have failed, and the reads and writes that have been compared.
         self.failed, self.compared = set(), set()
-        self.has_put = False
+        self.has_put, self.refused = False, {}
         #: The dates whose present round is going to fail, and the atomic ones that have succeeded.
         self.failing, self.published = set(), set()
         #: What the trial's writers have left, by step and by dataset.
@@ -202,9 +197,10 @@ class History:
             self.drive(key, order.run)
             return
         if isinstance(given := self.site.given_to(key), str):
+            # It would fail with that error. To get to the end, it goes on with the latest version.
             assert date in self.failed
-            assert "another run has written" in given
-            raise TooLateError
+            self.refused[self.runs["load", date]] = given
+            given = [self.site.latest(*graph.task(order.index).writes)[1]]
         rows = " ".join(given).split()
         step = next((each for each in self.program if each.name == label), None)
         self.seen[key] = step, date, rows
@@ -261,7 +257,7 @@ class History:
         return others
 
     def warnings(self, run):
-        found = []
+        found = [self.refused[run]] if run in self.refused else []
         for text in self.site.warnings(run):
             found += self.warnings(text.split()[-1]) if text.startswith(OF_SUB_RUN) else [text]
         return [text for text in found if not text.startswith(REPLACED_DRAFT)]
@@ -338,14 +334,9 @@ SEEDS = range(examples(SEEDS_OF_CI))
 MORE_SEEDS = [pytest.param(seed, marks=pytest.mark.more_seeds) for seed in SEEDS[SEEDS_OF_CI:]]
 
 
-def play(seed):
-    with suppress(TooLateError):
-        History(seed).play()
-
-
 @pytest.mark.parametrize("seed", [*SEEDS[:SEEDS_OF_CI], *MORE_SEEDS])
 def test_each_task_sees_what_plain_python_would_show_it(seed):
-    play(seed)
+    History(seed).play()
 
 
 #: For each rule: one of `SEEDS` that needs it, the function below `grampus.ledger` that carries it
@@ -378,4 +369,4 @@ def test_the_model_fails_without_a_rule(rule, monkeypatch):
     monkeypatch.setattr(f"grampus.ledger.{function}", replacement)
     monkeypatch.setattr("grampus.ledger.runs.graph_cache._shared", {})  # Graphs cache their order.
     with pytest.raises(AssertionError):
-        [play(each) for each in (seed, *SEEDS)]
+        [History(each).play() for each in (seed, *SEEDS)]

@@ -111,6 +111,7 @@ def test_an_older_date_keeps_its_snapshot_for_its_own_readers(shape):
     site.run(5, "friday", "+clean")
     site.run(1, "monday", "+clean")
     assert (site.latest()[1], site.outdated()) == ("friday+clean", [("w", 5)])
+    assert "sub" in shape or site.repair_tasks("w") == {5: "clean,load"}
     for date, text in (1, "monday+clean"), (5, "friday+clean"):
         mail = site.begin(date, "mail")
         assert (site.given(mail), site.warnings(mail)) == ([text], [])

@@ -14,7 +14,7 @@ from grampus.storage.sqlite import Database
 #: Versions from before `replaced_version` only count for the workflow that has written them. Of
 #: one date's workflows, it prefers the one that has replaced the data.
 _LATEST_DATE = f"""
-SELECT w.tick, w.workflow, coalesce(r.schedule, w.workflow), coalesce(r.via, ''), w.version
+SELECT w.tick, w.workflow, coalesce(r.schedule, w.workflow), coalesce(r.via, ''), w.version, w.top
 FROM dataset_write w LEFT JOIN replaced_version r
 ON r.name = w.name AND r.line = '' AND r.version = w.version
 WHERE w.name = ? AND w.tick > ? AND w.tick <= ? AND NOT w.is_undone
@@ -41,7 +41,7 @@ def find_cover(db: Database, name: str, writer: Layer, now: int) -> Layer | None
     after = NO_DATE if is_future(writer.date, now) else writer.date
     if (row := db.one(_LATEST_DATE, (name, after, now + FUTURE_MS, writer.workflow))) is None:
         return None
-    return Layer(*row[:4], version=row[4])
+    return Layer(*row[:4], version=row[4], top=row[5])
 
 
 def read_replacer(db: Database, key: VersionKey) -> Replacer | None:

@@ -1,7 +1,7 @@
 """Rule 5 of data: only a run with a date stands for that date.
 
-So a run by hand can't change a partition that its workflow has written for a date, and a date warns
-when it changes what a later one has written. The rule follows the writer's top run.
+So a run by hand can't change a partition that its workflow has written for a date. The rule
+follows the writer's top run.
 """
 
 from __future__ import annotations
@@ -11,7 +11,6 @@ from collections.abc import Collection
 from grampus.domain.datasets.options import write_in_full
 from grampus.domain.datasets.runs_by_hand import GIVEN_DAY, describe_missing_tick, uses_tick
 from grampus.ledger.runs.apply.datasets.partition_commits import Commit, find_overwritten
-from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.earlier_rules import has_earlier_rules
 from grampus.ledger.runs.dataset_flow.inputs import END, Level, read_levels
@@ -19,7 +18,6 @@ from grampus.ledger.runs.dataset_flow.writes import has_date, has_mark, how_star
 from grampus.ledger.runs.dataset_rows import trial_of_line
 from grampus.ledger.runs.former_names import lives_of, workflow_of_run
 from grampus.ledger.runs.partition_rows import as_json
-from grampus.ledger.runs.story import listed
 from grampus.storage.sqlite import Database
 
 #: For each of the partitions ?2, the latest date for which one of the workflows ?3 has written it.
@@ -30,7 +28,7 @@ ON p.name = ?1 AND p.line = '' AND p.part = j.value
 WHERE p.part != '' AND p.is_dated AND p.workflow IN (SELECT value FROM json_each(?3))
 GROUP BY p.part ORDER BY p.part
 """
-_AS_ISO = "SELECT strftime('%Y-%m-%dT%H:%M:%SZ', ? / 1000, 'unixepoch')"
+AS_ISO = "SELECT strftime('%Y-%m-%dT%H:%M:%SZ', ? / 1000, 'unixepoch')"
 
 
 def read_dates(db: Database, workflow: str, name: str, parts: Collection[str]) -> dict[str, int]:
@@ -41,7 +39,7 @@ def read_dates(db: Database, workflow: str, name: str, parts: Collection[str]) -
 
 def why_needs_tick(tx: RunTransaction, run: str, index: int, commit: Commit) -> str:
     """Returns why a run by hand may not make these changes, or ""."""
-    db, top = tx.db, _find_top(tx, run, commit)
+    db, top = tx.db, find_top(tx, run, commit)
     if top is None or has_date(db, top.run) or how_started(db, top.run) != "by hand":
         return ""
     task = read_levels(db, tx.find_graph, run, index)[0].graph.task(index)
@@ -52,29 +50,11 @@ def why_needs_tick(tx: RunTransaction, run: str, index: int, commit: Commit) -> 
     dates = read_dates(db, workflow, commit.name, commit.changes)
     if not (parts := find_overwritten(db, commit, dates)):
         return ""
-    tick = db.value(_AS_ISO, (dates[parts[0]],))
+    tick = db.value(AS_ISO, (dates[parts[0]],))
     return describe_missing_tick(workflow, f"{commit.name}/{parts[0]}", tick)
 
 
-def warn_of_later_dates(tx: RunTransaction, run: str, index: int, commit: Commit) -> None:
-    """Call it before the commit of a task."""
-    db, top = tx.db, _find_top(tx, run, commit)
-    if top is None or not has_date(db, top.run):
-        return
-    workflow = workflow_of_run(db, top.run)
-    dates = read_dates(db, workflow, commit.name, commit.changes)
-    later = [part for part, date in dates.items() if date > top.tick]
-    if parts := find_overwritten(db, commit, later):
-        tick = db.value(_AS_ISO, (max(dates[part] for part in parts),))
-        text = (
-            f"it has overwritten what a later date wrote to"
-            f" {listed([f'{commit.name}/{part}' for part in parts])}. If that had newer rows,"
-            f" load it again: grampus run start {workflow} --tick {tick}"
-        )
-        add_warning(tx, run, text, index=index)
-
-
-def _find_top(tx: RunTransaction, run: str, commit: Commit) -> Level | None:
+def find_top(tx: RunTransaction, run: str, commit: Commit) -> Level | None:
     """Returns None for a trial, and for a run that has the earlier rules."""
     if trial_of_line(commit.line):
         return None

@@ -17,6 +17,7 @@ from grampus.ledger.runs.apply.datasets.stack_rows import outdate_writer
 from grampus.ledger.runs.apply.datasets.versions import Source, add_version
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.dated_writers import is_repair_of_outdated
+from grampus.ledger.runs.dataset_flow.inputs import END, read_levels
 from grampus.ledger.runs.dataset_flow.replacements import find_cover
 from grampus.ledger.runs.dataset_flow.writes import IS_DATED
 from grampus.ledger.runs.dataset_rows import latest_key, read_blobs, read_content
@@ -28,6 +29,9 @@ AND parent = version - 1 AND (workflow != ? OR NOT {IS_DATED})
 AND NOT EXISTS (
     SELECT 1 FROM replaced_version WHERE name = w.name AND line = '' AND version = w.version
 ) LIMIT 1
+"""
+_LEFT_AFTER_FIRST = """
+SELECT idx FROM dataset_left WHERE run = ? AND name = ? ORDER BY version, idx LIMIT -1 OFFSET 1
 """
 _RECORD = "INSERT OR REPLACE INTO replaced_version VALUES (?, ?, ?, ?, ?)"
 _RESTORED = "UPDATE dataset_version SET restored = ?4 WHERE (name, trial, version) = (?1, ?2, ?3)"
@@ -67,5 +71,13 @@ def add_replacement(
         and not db.one(_OTHERS_SINCE, (name, cover.version, cover.workflow))
         and not is_repair_of_outdated(db, writer.top)
     ):
-        outdate_writer(tx, cover, OVERRULED + name, writer.date)
+        for via in sorted({cover.via, *_read_later_writers(tx, cover, name)}):
+            outdate_writer(tx, cover._replace(via=via), OVERRULED + name, writer.date)
     return wrote
+
+
+def _read_later_writers(tx: RunTransaction, cover: Layer, name: str) -> list[str]:
+    """A rerun from the task that has replaced the data wouldn't repeat them by itself."""
+    levels = read_levels(tx.db, tx.find_graph, cover.top, END)
+    rows = tx.db.query(_LEFT_AFTER_FIRST, (cover.top, name)) if levels else []
+    return [levels[0].graph.label(index) for (index,) in rows]

@@ -9,7 +9,7 @@ from grampus.ledger.runs.apply.datasets.dated_commits import (
     plan_commit,
     plan_withdrawal,
 )
-from grampus.ledger.runs.apply.datasets.dated_partitions import warn_of_later_dates
+from grampus.ledger.runs.apply.datasets.earlier_overwrites import warn_of_later_dates
 from grampus.ledger.runs.apply.datasets.handing_on import leave
 from grampus.ledger.runs.apply.datasets.partition_commits import Commit, add_partitions
 from grampus.ledger.runs.apply.datasets.replaced_versions import add_replacement
