@@ -20,6 +20,7 @@ UNRELEASED = [
     "unit/ledger/test_ledger_exposure.py",
     "unit/ledger/test_ledger_held_users.py",
     "unit/ledger/test_ledger_vault_choices.py",
+    "unit/ledger/test_repairs.py",
 ]
 SEEDS = ("1", "2", "3", "4")
 REPLAY = """
