@@ -65,13 +65,15 @@ class Worker:
             return site.lead()
         if task.map:
             made = {name: made[name] for name in below(made, target.selectors)}
-        folder = {} if write.replaces else dict(existing)
+        base = {} if write.replaces else existing
+        folder = dict(base)
         for name, rows in made.items():
             folder[name] = folder.get(name, ()) + rows
         tree = Tree({f"{name}/rows": 1 for name, rows in folder.items() if rows}, list(folder))
-        layout = plan_layout(tree, Writer(target.selectors, write.replaces, target.depth), existing)
+        writer = Writer(target.selectors, write.replaces, target.depth, target.names_folders)
+        layout = plan_layout(tree, writer, existing)
         left = {name: folder.get(name, ()) for name in layout.paths}
-        changes = {name: as_text(x) for name, x in left.items() if x != existing.get(name)}
+        changes = {name: as_text(x) for name, x in left.items() if x != base.get(name)}
         site.succeed(key, changes | dict.fromkeys(layout.deleted), step.table, layout.depth)
 
     def files(self, given, blobs):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from unittest.mock import AsyncMock, Mock
 
 import httpx
@@ -177,6 +178,15 @@ class WholeLeader(TableSite):
             raise Refused(answer.json()["detail"])
         assert answer.is_success, answer.text
         return answer.json() if answer.content else None
+
+    def describe_runs(self):
+        """Yields a line for each run and backfill, to explain a failure."""
+        for run in reversed(self.queries().runs(10_000)):
+            tick = datetime.fromtimestamp(run.tick / 1000, UTC)
+            attempts = [x for task in self.queries().tasks(run.id) for x in task.attempts]
+            why = run.reason or [each.error for each in attempts if each.error]
+            yield f"{run.id} {run.workflow} {tick:%m-%d %H} {run.state} {why}"
+        yield from self.db.query("SELECT id, schedule, selected, state FROM backfill ORDER BY seq")
 
     def apply(self, text):
         """Publishes a workflow's YAML."""

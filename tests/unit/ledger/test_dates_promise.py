@@ -193,9 +193,12 @@ class History:
 
     def start_repair(self):
         for flow in self.loads:
-            with suppress(Refused):
-                body = {"workflow": flow.name, "only": "outdated", "dependents": True}
-                self.site.ask("POST", "/backfills", body | {"without_run": "run"})
+            body = {"workflow": flow.name, "only": "outdated", "dependents": True}
+            try:
+                self.site.ask("POST", "/backfills", body)
+            except Refused as error:
+                if "is failed, missing or outdated" not in str(error):
+                    raise
 
     def repair(self):
         self.work()
@@ -239,10 +242,11 @@ class History:
             if any(state != "done" for (name, _), state in states.items() if name == "load"):
                 return
         hidden = {date: x for date, x in self.wrong_dates().items() if states.get(date) == "done"}
-        assert not hidden, "a wrong date looks done"
+        assert not hidden, f"wrong dates look done: {[*hidden.values()]}"
 
     def check_all(self):
-        assert not self.site.ask("GET", "/dates")["unfinished"]
+        dates = self.site.ask("GET", "/dates")["unfinished"]
+        assert not dates, [f"{x['schedule']} {x['tick']} {x['state']}: {x['why']}" for x in dates]
         assert self.wrong_dates() == {}
 
 
@@ -250,4 +254,8 @@ class History:
 @pytest.mark.parametrize("shape", SHAPES)
 def test_one_repair_makes_every_date_right(shape, seed, tmp_path):
     with whole_leader(ms(FIRST_DAY - timedelta(hours=1)), tmp_path) as site:
-        History(site, SHAPES[shape], f"{shape} {seed}").play()
+        try:
+            History(site, SHAPES[shape], f"{shape} {seed}").play()
+        except AssertionError:
+            print(*site.describe_runs(), sep="\n")
+            raise
