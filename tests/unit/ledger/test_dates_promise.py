@@ -61,7 +61,9 @@ class History:
             for _ in range(3):
                 self.work(steps=self.random.choice([0, 1, 3, 20]), failures=0.15)
                 self.check_done_dates()
-                self.random.choice(self.actions())()
+                action = self.random.choice(self.actions())
+                print(f"{today:%m-%d}: {action.__name__}, after {len(self.worker.ended)} attempts")
+                action()
                 self.check_done_dates()
         self.repair()
         self.check_all()
@@ -257,5 +259,5 @@ def test_one_repair_makes_every_date_right(shape, seed, tmp_path):
         try:
             History(site, SHAPES[shape], f"{shape} {seed}").play()
         except AssertionError:
-            print(*site.describe_runs(), sep="\n")
+            print(*site.describe_runs(), *site.ask("GET", "/dates")["unfinished"], sep="\n")
             raise
