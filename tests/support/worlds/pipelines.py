@@ -92,7 +92,8 @@ class Step(NamedTuple):
             for table, names in self.reads.items()
         }
         writes = {self.table + self.writes.template: {"folder": "out", "replace": self.replace}}
-        return {"shell": "true", "reads": reads, "writes": writes} | self.options
+        task = {"shell": "echo {{ tick.end }}", "reads": reads, "writes": writes}
+        return task | self.options
 
 
 class Flow(NamedTuple):

@@ -183,8 +183,9 @@ class WholeLeader(TableSite):
         """Yields a line for each run and backfill, to explain a failure."""
         for run in reversed(self.queries().runs(10_000)):
             tick = datetime.fromtimestamp(run.tick / 1000, UTC)
-            attempts = [x for task in self.queries().tasks(run.id) for x in task.attempts]
-            why = run.reason or [each.error for each in attempts if each.error]
+            tasks = self.queries().tasks(run.id)
+            errors = (attempt.error for task in tasks for attempt in task.attempts)
+            why = [*filter(None, (run.reason, *errors, *(task.reason for task in tasks)))]
             yield f"{run.id} {run.workflow} {tick:%m-%d %H} {run.state} {why}"
         yield from self.db.query("SELECT id, schedule, selected, state FROM backfill ORDER BY seq")
 

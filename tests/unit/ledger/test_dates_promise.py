@@ -86,6 +86,7 @@ class History:
         for hours in sorted({each for flow in self.flows for each in flow.hours}):
             tick = today + timedelta(hours=hours)
             self.site.wait((ms(tick) - self.site.now) / 1000)
+            self.site.wait(1)
             for flow in self.flows:
                 if hours in flow.hours:
                     self.add_date(flow, tick)
