@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import pytest
 
+from grampus.api.reruns.preview import warn_of_later_run
+from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.datasets.layers import MAX_LAYERS, Layer, find_place, shorten
 from grampus.domain.reruns.selection import UNFINISHED
 from grampus.domain.run import AttemptState, RunState
 from grampus.domain.workflow import DatasetWrite, Schedule, Shell, StartWorkflow, Task
+from grampus.errors import Refused
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.datasets.earlier_workflows import judge_earlier
+from grampus.ledger.datasets.history import read_origin
 from grampus.ledger.date_states.states import read_states
-from grampus.ledger.runs.commands import RetryRun, SubmitPart, SubmitRun
+from grampus.ledger.runs.commands import DeleteWorkflow, RetryRun, SubmitPart, SubmitRun
 from tests.support.worlds.datasets_site import change, reader, writer
 from tests.support.worlds.table_site import ITEM, TODAY, TableSite, reads
 from tests.unit.ledger.test_data_rules import error_of, start_by_hand
@@ -134,6 +138,23 @@ def test_a_later_date_that_only_adds_hides_no_replacement():
     site.run(5, "+rows", workflow="hourly")
     site.run(1, "compacted")
     assert (site.latest()[1], site.outdated()) == ("compacted", [])
+
+
+def test_the_dates_of_a_deleted_workflow_hide_nothing():
+    site = Tables(task("*", replace=True), SNAPSHOT)
+    site.publish("new", task("*", replace=True), SNAPSHOT, data_rules=3)
+    site.run(5, {"day=0": "old"}, "old")
+    site.do(DeleteWorkflow(site.now, "w"))
+    site.run(1, {"day=0": "new"}, "new", workflow="new")
+    assert (site.table(), site.latest()[1]) == ({"day=0": "new"}, "new")
+
+
+def test_the_version_that_brings_the_table_back_has_its_date():
+    site = Tables(task(dataset="shop", replace=True))
+    for date in 5, 1, 2:
+        site.run(date, str(date))
+    ticks = [read_origin(site.queries(), "shop", x, ALL_NAMES).tick for x in site.versions()]
+    assert ticks == [5, 1, 5, 2, 5]
 
 
 def test_a_later_date_that_has_yet_to_succeed_stays_outdated_if_it_reuses_its_writer():
@@ -376,6 +397,8 @@ def test_a_run_whose_date_has_succeeded_since_is_not_retried():
     for refusal in site.retry(first), site.retry(first, tasks="load"), site.do(part):
         assert f"the later run {second} has succeeded" in refusal.reason
     assert site.state(first) == RunState.FAILED
+    with pytest.raises(Refused, match=second):
+        warn_of_later_run(site.queries(), first)
 
 
 @pytest.mark.parametrize("replace", [False, True])

@@ -26,7 +26,7 @@ from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import make_graph
-from grampus.ledger.runs.later_runs import describe_later_run
+from grampus.ledger.runs.later_runs import describe_later_run, why_superseded
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.replacements import newest_repair
 
@@ -126,7 +126,11 @@ def why_replaced(queries: RunQueries, run: str, selection: Selection) -> str:
 
 
 def warn_of_later_run(queries: RunQueries, run: str) -> list[str]:
-    """Returns the warning that a retry of the run gets, if any."""
+    """Returns the warning that a retry of the run gets, if any. Raises Refused if it can't run."""
+    inputs = queries.run_inputs(run)
+    graph = inputs and queries.graph(*inputs[:2])
+    if graph and (why := why_superseded(queries.database, run, graph)):
+        raise Refused(why)
     text = describe_later_run(queries.database, run)
     return [text] if text else []
 

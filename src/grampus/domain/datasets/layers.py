@@ -8,7 +8,7 @@ written before the dates were recorded.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from typing import NamedTuple
 
 from grampus.domain.datasets.partition_states import ABSENT, EXPIRED, PartitionState
@@ -82,8 +82,11 @@ class Place(NamedTuple):
         return self.below[-1] if self.below else Layer(NO_DATE)
 
 
-def find_place(stack: Stack, writer: Layer, is_current: IsCurrent) -> Place:
-    """`writer` is the layer that a task is going to leave."""
+def find_place(
+    stack: Stack, writer: Layer, is_current: IsCurrent, deleted: Container[str] = ()
+) -> Place:
+    """`writer` is the layer that a task is going to leave. The dates of `deleted` workflows can't
+    run again, so they don't hide a new layer."""
     own = [at for at, each in enumerate(stack) if each.has_date_of(writer)]
     gone = {at for at in own if stack[at].via == writer.via or not is_current(stack[at])}
     floor = max((at for at, each in enumerate(stack) if each.is_floor), default=-1)
@@ -92,7 +95,7 @@ def find_place(stack: Stack, writer: Layer, is_current: IsCurrent) -> Place:
     else:
         is_under = any(at < floor for at in own)
     span = range(floor) if is_under else range(floor + 1, len(stack))
-    position = _find_position(stack, writer, span)
+    position = _find_position(stack, writer, span, deleted)
     below = [each for at, each in enumerate(stack[:position]) if at not in gone]
     above = [each for at, each in enumerate(stack) if at >= position and at not in gone]
 
@@ -104,11 +107,13 @@ def find_place(stack: Stack, writer: Layer, is_current: IsCurrent) -> Place:
     return Place(below, above, not writer.replaces and (is_buried or lacks_base))
 
 
-def _find_position(stack: Stack, writer: Layer, span: range) -> int:
+def _find_position(stack: Stack, writer: Layer, span: range, deleted: Container[str]) -> int:
     """Within one tick, workflows and tasks keep the order in which they first came."""
     same_task = [at for at in span if stack[at].has_task_of(writer)]
     same_date = [at + 1 for at in span if stack[at].has_date_of(writer)]
-    earlier = [at + 1 for at in span if stack[at].moment <= writer.moment]
+    earlier = [
+        at + 1 for at in span if stack[at].moment <= writer.moment or stack[at].workflow in deleted
+    ]
     return (same_task or same_date or earlier or [span.start])[-1]
 
 
@@ -160,7 +165,7 @@ def find_overruling(old: Stack, new: Stack, writer: Layer, now: int) -> Layer | 
     """Returns the later layer that hides what a date has just replaced, if its data differs."""
     due = [each for each in new if not is_future(each.date, now)]
     top = next((each for each in reversed(due) if each.replaces or each.is_floor), None)
-    if top is None or top.moment <= writer.moment:
+    if top is None or top.moment <= writer.moment or top.has_date_of(writer):
         return None
     before, after = (
         [each for each in stack if each.replaces and each.has_date_of(writer)]

@@ -35,7 +35,7 @@ def describe_cause(used: str, tick: int, tz: str, *, ran_again: bool) -> str:
         return f"read {used.removeprefix(PARTITIONS).removesuffix('/*')}, which has changed"
     if used.startswith(OVERRULED):
         other = describe_tick("the run", tick, tz)
-        return f"wrote {used.removeprefix(OVERRULED)}, and {other} has changed what came before"
+        return f"its {used.removeprefix(OVERRULED)} may lack what {other} has written since"
     what = describe_tick(used, tick, tz) if used else "another workflow"
     return f"used {what}, which {'ran again' if ran_again else 'is outdated'}"
 

@@ -41,6 +41,12 @@ SELECT w.workflow, w.tick, w.is_undone, coalesce((
     AND w.top != '' ORDER BY version LIMIT 1
 ), w.version - 1) FROM dataset_write w WHERE w.name = ? AND w.version = ?
 """
+#: After an older date's version, its task brings back the table, which has another date.
+_BROUGHT_BACK = """
+SELECT w.workflow, w.tick FROM dataset_version v
+CROSS JOIN dataset_write w ON w.name = v.name AND w.version = v.restored
+WHERE v.name = ? AND v.trial = '' AND v.version = ? AND v.task != ''
+"""
 
 
 class Origin(NamedTuple):
@@ -70,6 +76,8 @@ def read_origin(queries: RunQueries, name: str, version: int, visible: Visible) 
     if (row := db.one(_ORIGIN, (name, version))) is None:
         return Origin()
     workflow, tick, is_undone, before = row
+    if original := db.one(_BROUGHT_BACK, (name, version)):
+        workflow, tick = original
     if not (tick and visible.has(workflow)):
         return Origin(None, before, bool(is_undone))
     definition = newest_version(queries, workflow)

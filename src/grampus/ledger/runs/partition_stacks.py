@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import cache, partial
 
 import msgspec
 
@@ -11,6 +12,7 @@ from grampus.domain.datasets.partition_names import name_ranges, with_parents
 from grampus.domain.datasets.partition_states import PartitionState
 from grampus.domain.datasets.partitions import DATA_BYTES
 from grampus.ledger.runs.dataset_rows import latest_key, outer_line
+from grampus.ledger.runs.former_names import present_name
 from grampus.ledger.runs.partition_rows import as_json, read_content_ids, read_shape
 from grampus.storage.sqlite import Database
 
@@ -74,11 +76,13 @@ def read_stacks(db: Database, name: str, line: str, parts: Collection[str]) -> d
 def _derive(db: Database, name: str, line: str, parts: Sequence[str]) -> Stacks:
     """A partition that doesn't exist was emptied by each date that has replaced its folders."""
     histories: dict[str, list[PartitionState]] = {}
+    renamed = cache(partial(present_name, db))
     if shape := read_shape(db, latest_key(db, name, "")):
         for part, *state in msgspec.json.decode(
             db.value(_HISTORIES, (name, as_json(parts), shape.since))
         ):
-            histories.setdefault(part, []).append(PartitionState._make(state))
+            found = PartitionState._make(state)
+            histories.setdefault(part, []).append(found._replace(workflow=renamed(found.workflow)))
     above = {x: [BELOW, *(folder + BELOW for folder in with_parents(x)[:-1])] for x in parts}
     replaced = read_stored(db, name, line, {each for folders in above.values() for each in folders})
     stacks = {}

@@ -46,6 +46,7 @@ class DatedWriter:
         #: The layer that it leaves, without any content.
         self.layer = layer
         self.state_of = cache(self._read_state)
+        self._is_deleted = cache(self._read_is_deleted)
 
     @cached_property
     def selectors(self) -> tuple[str, ...]:
@@ -63,7 +64,12 @@ class DatedWriter:
         return layered.union(read_content_ids(self._db, table, self.selectors))
 
     def place_in(self, stack: Stack) -> Place:
-        return find_place(stack, self.layer, self._is_current)
+        deleted = [name for name in {each.workflow for each in stack} if self._is_deleted(name)]
+        return find_place(stack, self.layer, self._is_current, deleted)
+
+    def _read_is_deleted(self, workflow: str) -> bool:
+        sql = "SELECT deleted FROM workflow WHERE name = ?"
+        return workflow != self.layer.workflow and bool(self._db.value(sql, (workflow,)))
 
     def _is_current(self, layer: Layer) -> bool:
         if layer.via:

@@ -18,6 +18,7 @@ SELECT w.tick, w.workflow, coalesce(r.schedule, w.workflow), coalesce(r.via, '')
 FROM dataset_write w LEFT JOIN replaced_version r
 ON r.name = w.name AND r.line = '' AND r.version = w.version
 WHERE w.name = ? AND w.tick > ? AND w.tick <= ? AND NOT w.is_undone
+AND NOT EXISTS (SELECT 1 FROM workflow WHERE name = w.workflow AND deleted)
 AND (r.via IS NOT NULL OR w.workflow = ? AND {IS_DATED})
 ORDER BY w.tick DESC, r.via IS '', w.version DESC LIMIT 1
 """

@@ -34,7 +34,13 @@ _LEFT_AFTER_FIRST = """
 SELECT idx FROM dataset_left WHERE run = ? AND name = ? ORDER BY version, idx LIMIT -1 OFFSET 1
 """
 _RECORD = "INSERT OR REPLACE INTO replaced_version VALUES (?, ?, ?, ?, ?)"
-_RESTORED = "UPDATE dataset_version SET restored = ?4 WHERE (name, trial, version) = (?1, ?2, ?3)"
+#: If the table is such a version itself, the new one names the same original.
+_RESTORED = """
+UPDATE dataset_version SET restored = (
+    SELECT iif(restored AND task != '', restored, version) FROM dataset_version
+    WHERE name = ?1 AND trial = '' AND version = ?3
+) WHERE name = ?1 AND trial = '' AND version = ?2
+"""
 
 
 def add_replacement(
@@ -62,7 +68,7 @@ def add_replacement(
     again = add_version(
         tx, name, "", shown, blobs, source._replace(added=0), publisher, is_forced=True
     )
-    db.execute(_RESTORED, (name, "", again, table.version))
+    db.execute(_RESTORED, (name, again, table.version))
     db.execute(_RECORD, (name, "", again, writer.schedule, writer.via))
     if (
         writer.replaces
