@@ -6,6 +6,7 @@ import pytest
 
 from grampus.domain.schedules.planned_ticks import previous_tick
 from grampus.domain.schedules.schedule import check_schedule, next_tick, ticks_between
+from grampus.domain.schedules.words import describe_schedule
 from grampus.domain.workflow import Schedule
 from tests.support.worlds.deadline_world import PARIS, ms
 
@@ -30,6 +31,11 @@ def test_all_ways_to_find_ticks_agree_on_free_days(line, postpone, until, expect
     assert (count, days) == (len(expected), expected)
     assert [next_tick(schedule, each) for each in (first, *ticks)][:-1] == list(ticks)
     assert [previous_tick(schedule, each) for each in (*ticks, last)][1:] == list(ticks)
+
+
+def test_the_description_names_the_free_days():
+    described = describe_schedule(Schedule("0 6 1 * *", not_on=FREE, postpone=True))
+    assert described.endswith(", postponed on Sat, Sun, 2 dates")
 
 
 @pytest.mark.parametrize(

@@ -17,6 +17,7 @@ from tests.promises.ledger_logs import Log, logs_of_tests, read_logs, tag_of
 TESTS = Path(__file__).parents[2]
 #: Tests of what the ledger has learned since the last release. Their logs are replayed too.
 UNRELEASED = [
+    "unit/ledger/test_every_tick.py",
     "unit/ledger/test_ledger_exposure.py",
     "unit/ledger/test_ledger_held_users.py",
     "unit/ledger/test_ledger_vault_choices.py",

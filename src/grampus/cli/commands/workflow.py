@@ -375,9 +375,10 @@ def schedule_text(schedule: dict[str, Any] | None, *, in_words: bool = False) ->
     text = f"{when} {schedule.get('tz', 'UTC')}"
     if every or not in_words:
         return text
-    from grampus.domain.schedules.words import describe_cron
+    from grampus.domain.schedules.words import describe_cron, describe_free_days
 
-    return f"{text} ({describe_cron(when)})"
+    free = describe_free_days(schedule.get("not_on", ()), postpones="postpone" in schedule)
+    return f"{text} ({describe_cron(when)}{free})"
 
 
 def _given(schedule: dict[str, Any]) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime
 import functools
+from collections.abc import Sequence
 
 import cronsim
 from msgspec.structs import replace
@@ -35,12 +36,15 @@ def describe_schedule(schedule: Schedule) -> str:
         text += f", from {schedule.start.replace('T', ' ')}"
     if schedule.end:
         text += f", until {schedule.end.replace('T', ' ')}"
-    if schedule.not_on:
-        days = [each.title() for each in schedule.not_on if each in WEEKDAYS]
-        dates = [each for each in schedule.not_on if each not in WEEKDAYS]
-        days += dates if len(dates) < 2 else [f"{len(dates)} dates"]
-        text += f", {'postponed' if schedule.postpone else 'except'} on {', '.join(days)}"
-    return text
+    return text + describe_free_days(schedule.not_on, postpones=schedule.postpone)
+
+
+def describe_free_days(not_on: Sequence[str], *, postpones: bool) -> str:
+    """Returns the end of a phrase, such as `, except on Sat, Sun`, or ""."""
+    days = [each.title() for each in not_on if each in WEEKDAYS]
+    dates = [each for each in not_on if each not in WEEKDAYS]
+    days += dates if len(dates) < 2 else [f"{len(dates)} dates"]
+    return f", {'postponed' if postpones else 'except'} on {', '.join(days)}" if days else ""
 
 
 def describe_assets(condition: AssetCondition) -> str:
