@@ -20,6 +20,7 @@ from tests.support.worlds.pipelines import (
     WHOLE,
     Source,
     day,
+    exported_lookback,
     fresh_run,
     last_days,
     own_day,
@@ -67,6 +68,8 @@ class History:
                 self.check_done_dates()
         self.repair()
         self.check_all()
+        if self.loads[0].steps[0].make is exported_lookback:
+            return  # Each export changes the days before it, so no night is quiet.
         self.worker.ended.clear()
         self.pass_day(today + DAY, is_quiet=True)
         self.check_all()
