@@ -49,7 +49,7 @@ def test_a_put_outdates_the_dates_that_read_it_and_a_backfill_repairs_them(tmp_p
         said = ground.cli("dataset", "put", "sales/day=1", str(tmp_path / "fix")).stderr
         client.datasets.delete("sales/day=2")
         done = ground.cli(*said.splitlines()[-1].split()[1:])
-        assert "after 1 run, no date of report or its dependents is outdated" in done.stderr
+        assert "done      1 of 1" in done.stdout
         repair = next(iter(client.runs("report")))
         assert client.result(repair, "it") == {"rows": "corrected"}
         assert not warnings_of(client, repair)

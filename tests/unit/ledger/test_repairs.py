@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from unittest.mock import Mock
 
 import pytest
 
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import AutoRepair
 from grampus.errors import InvalidInput
+from grampus.ledger.backfills import reporting
 from grampus.ledger.repairs.automatic import RETRY_DELAYS
 from grampus.sdk.loading.load import load
 from tests.support.worlds.datasets_site import change
@@ -123,7 +125,8 @@ def test_a_repair_runs_failed_dates_and_their_followers_under_any_leader(leader)
         leader.start(ALL)
 
 
-def test_a_second_failure_stops_only_what_depends_on_it(leader):
+def test_a_second_failure_stops_only_what_depends_on_it(leader, monkeypatch):
+    monkeypatch.setattr(reporting, "raise_alert", alert := Mock())
     leader.publish(LOAD, TOTAL)
     leader.nights(2, failing={"load 1", "load 2"})
     leader.failing = {"load 1"}
@@ -134,6 +137,10 @@ def test_a_second_failure_stops_only_what_depends_on_it(leader):
     assert "waits for load of 2026-03-01 02:00, which has failed" in {
         each["reason"] for each in shown["failures"]
     }
+    assert [(call.args[2], call.kwargs["workflow"]) for call in alert.call_args_list] == [
+        ("failed", "load"),
+        ("failed", "total"),
+    ]
     leader.failing = set()
     leader.site.ask("POST", f"/backfills/{id}/retry")
     assert (leader.work(), leader.show(id)["state"]) == (["load 1", "total 1"], "SUCCEEDED")
@@ -212,6 +219,15 @@ def test_a_repair_asks_before_it_adds_an_older_date_to_a_dataset(leader):
     assert leader.work() == ["load 3"]
     leader.start(ALL | {"confirmed": True})
     assert leader.work() == ["load 1"]
+
+
+def test_a_reader_of_a_replaced_dataset_is_repaired_after_its_writer(leader):
+    reader = LOAD.replace("load", "sum").replace('}}"}}', '}}", reads: {shop: in}}}')
+    leader.publish(APPENDS.replace("shop: out", "shop: {folder: out, replace: true}"), reader)
+    leader.nights(2, failing={"load 2", "sum 2"})
+    leader.start(ALL)
+    assert leader.active() == ["load 2"]
+    assert leader.work() == ["load 2", "sum 2"]
 
 
 def test_dates_repair_themselves_and_start_their_followers(leader):

@@ -127,7 +127,8 @@ def _new_followers(
 def _describe(
     queries: RunQueries, states: DateStates, causes: Causes, dates: list[Date]
 ) -> list[DateAnswer]:
-    answers, views = [], {name: queries.workflow(name, None) for name in _workflows(dates)}
+    answers: list[DateAnswer] = []
+    views = {name: queries.workflow(name, None) for name in _workflows(dates)}
     for date in dates:
         state, view = states.dates[date], views[workflow_of(date[0])]
         assert view is not None  # A deleted workflow has no dates.

@@ -117,8 +117,8 @@ def name_dependents(client: Client, cause: str) -> list[Backfill]:
     """Prints and returns them."""
     found = find_dependents(client, cause)
     for each in found:
-        when = "is repaired too" if each.only == "outdated" else "reruns afterwards"
-        note(f"{each.schedule} {when}: grampus backfill show {each.id} --watch")
+        what = "its dependents run" if each.only == "outdated" else f"{each.schedule} reruns"
+        note(f"{what} afterwards: grampus backfill show {each.id} --watch")
     if not found:
         note(NO_DEPENDENTS)
     return found

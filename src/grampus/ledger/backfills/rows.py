@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from grampus.ledger.backfills.events import BackfillChanged
-from grampus.ledger.backfills.reporting import report_backfill
+from grampus.ledger.backfills.reporting import report_backfill, report_repair
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.storage.sqlite import Database
 
@@ -130,7 +130,8 @@ def settle(tx: RunTransaction, at: int, id: str) -> str:
         tx.db.execute("UPDATE backfill SET state = ?, ended = ? WHERE id = ?", (state, ended, id))
     announce(tx, at, row, state)
     if state != row.state and state != RUNNING:
-        report_backfill(tx, at, id, "has paused itself" if state == PAUSED else "has ended")
+        report = report_repair if row.selected == REPAIR else report_backfill
+        report(tx, at, id, "has paused itself" if state == PAUSED else "has ended")
     return state
 
 

@@ -117,7 +117,7 @@ def record_failed_start(tx: RunTransaction, command: FireBackfill, answer: objec
 
 def close_accepted(tx: RunTransaction, command: AcceptTicks, answer: object) -> None:
     """This includes dates that the schedule no longer plans, and runs by hand."""
-    if command.ticks and not isinstance(answer, Refusal):
+    if not isinstance(answer, Refusal):
         tx.db.execute(
             "DELETE FROM open_date WHERE schedule IN (?, ?) AND tick >= ? AND last <= ?"
             " AND kind NOT IN ('active', 'follows')",

@@ -30,6 +30,7 @@ State = Literal["running", "waiting", "failed", "missing", "outdated", "done"]
 
 _NO_END = 2**62
 _ON_ITS_WAY = ("active", "asked")
+_LATER_SUCCESS = "SELECT 1 FROM data WHERE name = ? AND tick > ? LIMIT 1"
 _IS_BUSY = f"""
 SELECT 1 FROM run WHERE id = ? AND state != 'QUEUED' AND NOT {IS_WAITING} AND EXISTS (
     SELECT 1 FROM task_run t WHERE t.run = run.id AND t.state IN ('READY', 'RUNNING', 'RETRYING')
@@ -95,6 +96,8 @@ class _Search:
         #: The unfinished dates that write each dataset, and those whose partitions nobody knows.
         self._writers = defaultdict[str, SelectorIndex[Date]](SelectorIndex)
         self._vague_writers = defaultdict[str, list[Date]](list)
+        #: Those that replace a dataset without partitions, and that no later success has followed.
+        self._replacing = defaultdict[str, list[Date]](list)
 
     def states(self) -> DateStates:
         stale = defaultdict[Date, list[Link]](list)
@@ -172,6 +175,9 @@ class _Search:
             parts += named_parts(uses)
             for dataset in {use.dataset for use in uses if use.is_write and use.is_vague}:
                 self._vague_writers[dataset].append(date)
+            for dataset in {use.dataset for use in uses if use.replaces and not use.selectors}:
+                if not self._db.one(_LATER_SUCCESS, (workflow_of(date[0]), date[1])):
+                    self._replacing[dataset].append(date)
         decided = self._users.still_decided(date, parts)
         for dataset, selector in decided if self._due else ():  # Only due dates search there.
             self._writers[dataset].add(selector, date)
@@ -196,6 +202,8 @@ class _Search:
         named = (x for each in use.selectors for x in self._writers[use.dataset].overlapping(each))
         if use.is_write:
             yield from (date for date in named if date[1] < tick and not use.is_vague)
+        elif not use.selectors:
+            yield from (date for date in self._replacing[use.dataset] if date[1] <= tick)
         else:
             yield from (date for date in named if date[1] <= tick or not use.is_vague)
             yield from (date for date in self._vague_writers[use.dataset] if date[1] == tick)

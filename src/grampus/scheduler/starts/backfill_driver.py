@@ -6,6 +6,7 @@ runs of their workflows may have ended.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 
 from grampus.clock import Clock
@@ -23,6 +24,7 @@ from grampus.scheduler.wake_signal import WakeSignal
 INTERVAL_S, IDLE_S = 1.0, 60.0
 #: Pause before the next proposal when the log accepts nothing, in seconds.
 BUSY_RETRY_S = 0.5
+_SLOW_S, _MAX_PAUSE_S = 0.2, 2.0
 
 
 def _may_free_place(event: object) -> bool:
@@ -64,10 +66,13 @@ class BackfillDriver:
 
     async def _repair(self, epoch: int) -> bool:
         """Does the same as `_start` for all repairs."""
-        plan = self._repairs.next_commands
-        return await self._propose(
-            await self._reads.query_with_retries(plan, self._clock.now(), epoch)
-        )
+        began, plan = self._clock.ticks(), self._repairs.next_commands
+        commands = await self._reads.query_with_retries(plan, self._clock.now(), epoch)
+        took_s = (self._clock.ticks() - began) / 1000
+        has_started = await self._propose(commands)
+        if took_s > _SLOW_S:  # Very many dates are unfinished. Leave half of the time to others.
+            await asyncio.sleep(min(took_s, _MAX_PAUSE_S))
+        return has_started
 
     async def _start(self, epoch: int, id: str) -> bool:
         """Starts the runs of one backfill that can start now. Returns False if there are none."""
