@@ -106,7 +106,9 @@ CASES = {
     "cache": with_env("libraries", {"cache": True}, TARGET=TOKEN, TZ=ZONE),
     "python": with_env("cold", {"python": sys.executable}, TARGET=TOKEN, TZ=ZONE),
     "mlflow": with_env("cold", {"mlflow": True}, TARGET=TOKEN, TZ=ZONE),
-    "dataset": with_env("cold", {"writes": {"shop": "data"}, "cwd": "sub"}, TARGET=TOKEN, TZ=ZONE),
+    "dataset": with_env(
+        "libraries", {"writes": {"shop": "data"}, "cwd": "sub"}, TARGET=TOKEN, TZ=ZONE
+    ),
     "harmless-code": Case({"stall": "9m"}, "libraries", before="os.environ.update(TARGET='x')"),
     "harmful-code": Case({}, "module", before="os.environ.update(NUMPY_MADVISE_HUGEPAGE='0')"),
     "untested-library": Case({}, "libraries", before="import iniconfig"),
