@@ -85,11 +85,11 @@ def test_going_back_lists_its_runs_and_takes_back_their_other_datasets(ground, c
     assert "would undo what 2 runs" in plan
     assert "would undo 1 upload: cursor@4\n" in plan
     assert files(client, "cursor") == ["upload"]
-    follow(ground, said, "cursor too")
+    follow(ground, said, "cursor too", "--yes")
     succeed(client, "crawl")
     assert files(client, "rows") == ["0", "1"]
     plan = grampus(ground, "run", "retry", first, "--from", "fetch", "--dry-run")
-    said = follow(ground, plan, "all later writes")
+    said = follow(ground, plan, "all later writes", "--yes")
     assert ("to an empty folder" in said, "upload" in said) == (True, False)
     assert "nothing to undo" in grampus(ground, "dataset", "undo", first)
     succeed(client, "crawl")

@@ -315,15 +315,20 @@ def test_a_rebuild_neither_drops_nor_doubles_a_write_without_a_date(by):
     assert site.table() == {"month=1": "b"}
 
 
-def test_the_files_of_a_base_outlive_their_version_and_go_with_the_partition():
+@pytest.mark.parametrize("by", ["a person", "a date"])
+def test_the_files_of_a_base_outlive_their_version_and_go_with_the_partition(by):
     site = Tables(task("month=1"))
+    site.publish("tidy", task("*", allow_empty=True), data_rules=3)
     for date in range(1, 30):
         site.run(date, ("month=1", "x"))
     site.now += 10**10
     site.tidy()
     assert site.kept("x") == ["x"]
     assert 1 not in site.versions("sales")
-    site.drop("month=1")
+    if by == "a person":
+        site.drop("month=1")
+    else:
+        site.run(99, {"month=1": None}, workflow="tidy")
     site.tidy()
     assert site.kept("x") == []
 
@@ -399,6 +404,16 @@ def test_a_run_whose_date_has_succeeded_since_is_not_retried():
     assert site.state(first) == RunState.FAILED
     with pytest.raises(Refused, match=second):
         warn_of_later_run(site.queries(), first)
+
+
+def test_the_newest_run_of_a_date_can_be_retried_although_an_older_one_ended_later():
+    site = Tables(Task("it", Shell("true")))
+    older, newest = site.begin(1), site.begin(1)
+    site.end(newest, state=FAILED)
+    site.now += 1
+    site.end(older)
+    site.retry(newest, None)
+    assert site.state(newest) == RunState.SUCCEEDED
 
 
 @pytest.mark.parametrize("replace", [False, True])

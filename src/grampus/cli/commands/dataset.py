@@ -471,9 +471,9 @@ def _task(task: DatasetTask | DatasetVersion) -> str:
 
 
 def _written_by(version: DatasetVersion) -> str:
-    if version.run:
-        return _task(version)
     back = f", back to {version.restored}" if version.restored else ""
+    if version.run:
+        return _task(version) + back
     return f"{version.author or 'a task that you may not see'}{back}"
 
 

@@ -177,8 +177,12 @@ def find_overruling(old: Stack, new: Stack, writer: Layer, now: int) -> Layer | 
 
 
 def shorten(stack: Stack) -> list[Layer]:
-    """Replaced layers only matter if those above them go, or if a date builds on them."""
+    """Replaced layers only matter if those above them go, or if a date builds on them. A date
+    that deletes what others have written frees all of it, as a job that drops old days has to."""
     if all(each.content == ABSENT for each in stack):
+        return []
+    top = stack[-1]
+    if top.content == ABSENT and not (top.replaces or stack[-2].has_date_of(top)):
         return []
     if all(each.replaces or each.is_floor for each in stack):
         return list(stack[-KEPT_REPLACEMENTS:])

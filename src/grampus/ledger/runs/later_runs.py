@@ -26,6 +26,7 @@ SELECT r.id, r.ended, r.seq, '' FROM member CROSS JOIN run r USING (id)
 CROSS JOIN workflow_version v ON v.name = r.workflow AND v.version = r.version
 WHERE r.state = 'SUCCEEDED' AND NOT v.trial
 """
+_IS_NEWER = "SELECT a.seq > b.seq FROM run a, run b WHERE a.id = ? AND b.id = ?"
 
 
 class Succeeded(NamedTuple):
@@ -45,7 +46,8 @@ def why_superseded(db: Database, run: str, graph: Graph) -> str:
     if knows_earlier_rules(db) or graph.is_airflow:
         return ""
     later, what = _find_later_run(db, run)
-    if what != "date":
+    # An older run may merely have ended last. The newest one decides the state of the date.
+    if what != "date" or not db.value(_IS_NEWER, (later, run)):
         return ""
     return (
         f"the later run {later} has succeeded for the same date, and a retry of {run} would replace"

@@ -89,6 +89,8 @@ def may_get_many(queries: RunQueries, graph: Graph, run: str, index: int) -> boo
                 return True
             if any(is_pattern(each) or depth_of(each) < shape.depth for each in selectors):
                 return True
+            if use.is_write and not use.replaces and len(selectors) > 1:
+                return True  # Each partition can have many layers.
             if not (use.is_write or graph.workflow.data_rules):
                 return True  # `refuse_at_start` may have to render templates.
     return False

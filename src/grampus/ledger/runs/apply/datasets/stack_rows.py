@@ -27,6 +27,8 @@ from grampus.ledger.runs.partition_stacks import (
 )
 from grampus.storage.sqlite import Database
 
+#: After a commit with more layers than this, the next ones stay off the event loop.
+_MANY_LAYERS = 1_000
 _IF_UNUSED = """
 INSERT OR IGNORE INTO partition_unused SELECT j.value FROM json_each(?) j WHERE j.value > 0
 AND NOT EXISTS (SELECT 1 FROM dataset_partition WHERE content = j.value AND content > 0)
@@ -69,6 +71,9 @@ def save_stacks(tx: RunTransaction, key: VersionKey, old: Stacks, new: Stacks, c
     db, (name, line, version) = tx.db, key
     stored = {part for (part,) in db.query(_STILL_STORED, (name, line, as_json([*new])))}
     deleted, rows, rebased = [], [], dict[tuple[str, int, str], tuple[Layer, str]]()
+    unused = {each.content for stacks in (old, new) for stack in stacks.values() for each in stack}
+    if sum(map(len, new.values())) > _MANY_LAYERS:
+        tx.batch.large_tables.add(name)
     for part, stack in sorted(new.items()):
         if line:  # Without any row, the stack of the outer line would show.
             stack = stack or [Layer(NO_DATE)]
@@ -79,14 +84,14 @@ def save_stacks(tx: RunTransaction, key: VersionKey, old: Stacks, new: Stacks, c
             stack = [
                 x._replace(since=x.since or version, version=x.version or version) for x in stack
             ]
+        unused.difference_update(each.content for each in stack)
         same = _count_same(old[part], stack) if part in stored else 0
         if part in stored:
             deleted.append((name, line, part, same))
         rows += [(name, line, part, at, *x[: len(STORED)]) for at, x in enumerate(stack)][same:]
     db.executemany(_DELETE, deleted)
     db.executemany(_INSERT, rows)
-    before = {each.content for stacks in (old, new) for stack in stacks.values() for each in stack}
-    release_unused(db, before)
+    release_unused(db, unused)
     for each, part in rebased.values():
         outdate_writer(
             tx, each, f"{OVERRULED}{name}/{part}", each.date if cause == NO_DATE else cause
