@@ -255,6 +255,8 @@ SHAPES = {
     "no data today": [load(**NOT_ON_THIRD_DAYS), Flow("total", (RUNNING,), **AFTER_LOAD), report()],
     "several tasks": [Flow("load", (Step("sales", own_day), WEEKLY, RUNNING))],
     "atomic run": [Flow("load", (LIVE, WEEKLY), options={"atomic": True})],
+    "atomic total": [load(), Flow("total", (RUNNING, WEEKLY), options={"atomic": True})],
+    "lookback and window together": [Flow("load", (LIVE, WEEKLY))],
     "map": [load(both_regions, EACH_REGION, options={"map": ["eu", "us"]}), report(THREE_DAYS)],
     "sub-workflows": [load()._replace(calls=True), report(THREE_DAYS, calls=True)],
 }

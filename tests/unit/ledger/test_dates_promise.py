@@ -155,7 +155,9 @@ class History:
             self.start_backfill(flow, tick, min(tick + 3 * DAY, max(self.dates[flow.name])), "all")
 
     def backfill_past(self):
-        for flow in self.random.sample(self.flows, len(self.flows)):
+        """A follower's backfill only takes dates that its upstream has, or is going to have."""
+        flows = self.random.sample(self.flows, len(self.flows))
+        for flow in sorted(flows, key=lambda flow: "after" in flow.schedule):
             days = last_days(FIRST_DAY - DAY, 3)
             ticks = [each + timedelta(hours=x) for each in days for x in flow.hours]
             self.start_backfill(flow, ticks[0], ticks[-1], "missing")
