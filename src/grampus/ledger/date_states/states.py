@@ -183,7 +183,8 @@ class _Search:
             self._writers[dataset].add(selector, date)
         users = [user for user in self._users.of_parts(date, decided) if user[1] != date]
         for _, user in users:
-            self._inputs[user].append(date)
+            if user not in self._due or user[0] != date[0]:  # Otherwise its definition decides.
+                self._inputs[user].append(date)
         return users
 
     def _declared_inputs(self, date: Date, by_tick: Callable[[str], list[Date]]) -> Iterator[Date]:
@@ -193,9 +194,12 @@ class _Search:
             dates = by_tick(name)
             begin = bisect_left(dates, first, key=_tick_of)
             yield from dates[begin : bisect_right(dates, last, key=_tick_of)]
+        replaced = set(named_parts(use for use in declared.uses if use.replaces))
         for use in declared.uses:
-            if not (use.is_latest or use.replaces):
-                yield from self._writers_of(use, date[1])
+            # What it replaces itself, it doesn't need from others.
+            others = tuple(x for x in use.selectors if (use.dataset, x) not in replaced)
+            if not (use.is_latest or use.replaces) and (others or not use.selectors):
+                yield from self._writers_of(use._replace(selectors=others), date[1])
 
     def _writers_of(self, use: NamedUse, tick: int) -> Iterator[Date]:
         """A writer builds on earlier dates. So does a reader whose names aren't known."""
