@@ -74,6 +74,7 @@ def test_the_environment_is_a_white_list_and_says_what_runs(bench: Bench) -> Non
         "GRAMPUS_TICK": "1767323045000",
         "GRAMPUS_TICK_DATE": "2026-01-02",
         "GRAMPUS_TICK_START": "1767323045000",
+        "GRAMPUS_TICK_END": "1767323045000",
         "GRAMPUS_TICK_TZ": "Europe/Paris",
         "GRAMPUS_OUTPUT": str(bench.folder / "output"),
     }
