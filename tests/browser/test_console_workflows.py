@@ -165,5 +165,6 @@ def test_outdated_dates_are_repaired_from_the_calendar(
         page.get_by_role("button", name="Run 2 dates").click()
         succeeded = page.get_by_role("link").filter(has_text="succeeded").filter(has_text="balance")
         expect(succeeded).to_have_count(2)
+        expect(page.get_by_role("region", name="Repair")).to_contain_text(f"balance {days[2]}")
         assert not client.backfills.preview("balance", only="outdated").dates
         client.delete_workflow("balance")

@@ -288,6 +288,12 @@ export interface components {
             certificate: string;
             expires: string;
         };
+        AutoRepair: {
+            /** @default 1 */
+            max_parallel: number;
+            /** @default 2592000000 */
+            within: number;
+        };
         AwaitedDate: {
             schedule: string;
             /** Format: date-time */
@@ -343,6 +349,8 @@ export interface components {
             cause: string;
             /** Format: date-time */
             created: string;
+            /** @default [] */
+            dates: components["schemas"]["RepairDate"][];
             /** @default false */
             dependents: boolean;
             ended: string | null;
@@ -353,6 +361,10 @@ export interface components {
             from_failure: boolean;
             id: string;
             last: string;
+            /** @default {} */
+            left_behind: {
+                [key: string]: number;
+            };
             max_failed: number;
             max_parallel: number;
             next: string | null;
@@ -398,6 +410,7 @@ export interface components {
             /** @default [] */
             notes: string[];
             obstacle?: string | null;
+            question?: string | null;
             runs: number;
             ticks: number;
             version: number;
@@ -406,6 +419,8 @@ export interface components {
             workflow: string;
         };
         BackfillRequest: {
+            /** @default false */
+            confirmed: boolean;
             /** @default false */
             dependents: boolean;
             /** @default null */
@@ -863,6 +878,8 @@ export interface components {
             items: components["schemas"]["DatasetWorkflow"][];
         };
         DatasetWrite: {
+            /** @default false */
+            allow_empty: boolean;
             folder: string;
             /** @default [] */
             partitions: string[];
@@ -2653,6 +2670,14 @@ export interface components {
             /** @default false */
             dry_run: boolean;
         };
+        RepairDate: {
+            cause: string;
+            run: string | null;
+            schedule: string;
+            /** @enum {string} */
+            state: "WAITING" | "RUNNING" | "SUCCEEDED" | "FAILED" | "CANCELLED";
+            tick: string;
+        };
         RepairGroup: {
             /** @enum {string} */
             action: "repair" | "wait" | "whole" | "skip" | "stop";
@@ -4237,6 +4262,8 @@ export interface components {
             params: components["schemas"]["Param"][];
             /** @default  */
             renamed_from: string;
+            /** @default null */
+            repair: components["schemas"]["AutoRepair"] | null;
             /** @default null */
             returns: string | null;
             /** @default null */
