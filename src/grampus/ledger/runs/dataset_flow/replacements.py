@@ -42,7 +42,8 @@ def find_cover(db: Database, name: str, writer: Layer, now: int) -> Layer | None
     after = NO_DATE if is_future(writer.date, now) else writer.date
     if (row := db.one(_LATEST_DATE, (name, after, now + FUTURE_MS, writer.workflow))) is None:
         return None
-    return Layer(*row[:4], version=row[4], top=row[5])
+    date, workflow, schedule, via, version, top = row
+    return Layer(date, workflow, schedule, via, version=version, top=top)
 
 
 def read_replacer(db: Database, key: VersionKey) -> Replacer | None:
