@@ -258,8 +258,12 @@ class History:
         assert self.wrong_dates() == {}
 
 
-@pytest.mark.parametrize("seed", range(examples(1)))
-@pytest.mark.parametrize("shape", SHAPES)
+#: These have found faults.
+REGRESSIONS = [("snapshot", 2), ("atomic run", 2)]
+HISTORIES = [(shape, seed) for shape in SHAPES for seed in range(examples(1))]
+
+
+@pytest.mark.parametrize(("shape", "seed"), dict.fromkeys([*HISTORIES, *REGRESSIONS]))
 def test_one_repair_makes_every_date_right(shape, seed, tmp_path):
     with whole_leader(ms(FIRST_DAY - timedelta(hours=1)), tmp_path) as site:
         try:

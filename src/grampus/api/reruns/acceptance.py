@@ -11,6 +11,7 @@ from grampus.api.schemas.runs.backfills import DateAnswer
 from grampus.domain.access.visible import Visible
 from grampus.domain.schedules.outdated import (
     ANY_DATE,
+    OVERRULED,
     PARTITIONS,
     Date,
     Link,
@@ -54,7 +55,8 @@ def _choose(queries: RunQueries, outdated: Outdated, wanted: Scope) -> set[Date]
     beyond = cache(partial(users_of_range, queries, wanted))
     for link in outdated.stale:
         first, last = (link.tick, link.tick) if link.first == ANY_DATE else (link.first, link.last)
-        if workflow_of(link.used) not in downstream:
+        cause = link.schedule if link.used.startswith(OVERRULED) else link.used
+        if workflow_of(cause) not in downstream:
             continue
         if not link.used.startswith(PARTITIONS):
             is_chosen = first <= wanted.last and last >= wanted.first

@@ -15,6 +15,7 @@ from grampus.api.responses import local_text, run_answers, run_brief
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.routes.health import condition_answers
 from grampus.api.schemas.base import time_text
+from grampus.api.schemas.dates import DateCounts
 from grampus.api.schemas.health import ConditionAnswer
 from grampus.api.schemas.overview import (
     FailedBackfillAnswer,
@@ -25,7 +26,6 @@ from grampus.api.schemas.overview import (
     WorkflowSummaryAnswer,
 )
 from grampus.api.schemas.runs.runs import RunAnswer
-from grampus.api.schemas.workflows.dates import DateCounts
 from grampus.api.shared_answer import SharedAnswer
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.date_states.summary import count_states, left_behind

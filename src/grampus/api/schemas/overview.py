@@ -5,9 +5,9 @@ from __future__ import annotations
 from pydantic import Field
 
 from grampus.api.schemas.base import Answer, RunIdText, Time
+from grampus.api.schemas.dates import DateCounts
 from grampus.api.schemas.health import ConditionAnswer
 from grampus.api.schemas.runs.runs import RunAnswer
-from grampus.api.schemas.workflows.dates import DateCounts
 from grampus.domain.run import RunState
 from grampus.ledger.runs.queries.jobs import MAX_JOBS_OF_USER
 from grampus.ledger.runs.queries.overview.overview import (

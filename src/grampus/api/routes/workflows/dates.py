@@ -12,7 +12,7 @@ from grampus.api.responses import local_text
 from grampus.api.rights.rights import TheRights
 from grampus.api.router import may_be_heavy
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT, time_text
-from grampus.api.schemas.workflows.dates import (
+from grampus.api.schemas.dates import (
     AwaitedDate,
     DateCounts,
     DatesAnswer,
@@ -47,8 +47,10 @@ async def list_dates(
     ] = PAGE,
 ) -> DatesAnswer:
     query, visible = backend.reads.query, rights.visible
-    if workflow and not (visible.has(workflow) and await query(newest_version, workflow)):
-        raise NotFound(f"there is no workflow {workflow}")
+    if workflow:
+        definition = await query(newest_version, workflow)
+        if definition is None or not visible.has(workflow):
+            raise NotFound(f"there is no workflow {workflow}")
     report = await query(read_report, workflow, visible, limit)
     return DatesAnswer(
         schedules={name: DateCounts.model_validate(each) for name, each in report.counts.items()},
