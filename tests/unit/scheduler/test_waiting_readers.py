@@ -40,6 +40,33 @@ def test_a_run_that_writes_before_it_waits_keeps_no_dataset_from_earlier_dates(d
     assert days.table("total") == {1: 10, 2: 20, 3: 30}
 
 
+@pytest.mark.parametrize("is_atomic", [False, True])
+def test_a_reader_does_not_wait_for_what_its_own_run_has_replaced(days, is_atomic):
+    window = "day={{ tick.date | trailing('2d') }}"
+    tasks = {"load": task("sales", name=window), "step": task("report", [f"sales/{window}"])}
+    days.add("load", tasks, atomic=is_atomic)
+    days.broken = {("load", 11)}
+    days.until(12)
+    assert days.table("report") == {12: 20}
+
+
+def test_an_atomic_run_sees_the_partitions_below_its_drafts(days):
+    days.add("load", {"load": task("sales"), "step": REPORT}, atomic=True)
+    days.until(11)
+    days.broken = {("load", 11)}
+    days.start("load", 11)
+    days.until(12)
+    assert days.table("report") == {11: 10, 12: 20}
+
+
+def test_a_reader_waits_until_an_atomic_run_has_published(days):
+    check = task(reads=[f"nothing/{TODAY}"], after=["step"])
+    days.add("load", {"step": task("sales"), "check": check}, atomic=True)
+    days.add("report", REPORT)
+    days.until(11)
+    assert days.step("report", 11).startswith("WAITING to read")
+
+
 def test_an_atomic_run_that_has_a_dataset_already_fails_instead_of_waiting(days):
     first = {"shell": "true", "writes": {"log": "log"}}
     step = task("total", optional=[f"total/{YESTERDAY}"], after=["first"])

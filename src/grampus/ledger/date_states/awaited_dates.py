@@ -10,7 +10,7 @@ import msgspec
 
 from grampus.domain.datasets.date_names import NamedUse, common_part
 from grampus.domain.datasets.options import DatasetUse
-from grampus.domain.datasets.partition_names import is_pattern
+from grampus.domain.datasets.partition_names import is_pattern, with_parents
 from grampus.domain.datasets.partition_states import ABSENT
 from grampus.domain.datasets.selector_index import SelectorIndex
 from grampus.domain.datasets.selectors import Selectors
@@ -21,8 +21,9 @@ from grampus.ledger.datasets.date_names import read_date_names
 from grampus.ledger.datasets.partition_reads import PartitionRead, Reader, read_reader
 from grampus.ledger.date_states.due import Due, DueDates
 from grampus.ledger.runs.dataset_flow.drafts import find_atomic, is_unpublished
+from grampus.ledger.runs.dataset_flow.inputs import Level
 from grampus.ledger.runs.dataset_rows import VersionKey, latest_key
-from grampus.ledger.runs.partition_rows import IN_VERSION, query_states
+from grampus.ledger.runs.partition_rows import IN_VERSION, query_states, read_layers
 from grampus.ledger.runs.queries.dataset_writers import find_writing_workflows
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.waiting_runs import find_waiting_readers
@@ -60,6 +61,8 @@ class _Write(NamedTuple):
 
 #: The workflows and dates that have written some partitions as they are now.
 _Authors = set[tuple[str, int | None]]
+#: Returns what the reader's own date names. Most readers never need that.
+_Uses = Callable[[], list[NamedUse]]
 
 
 def read_awaited_dates(queries: RunQueries, run: str, now: int) -> list[AwaitedDate]:
@@ -90,27 +93,33 @@ class DateSearch:
 
     def of_reader(self, reader: Reader) -> list[AwaitedDate]:
         """Returns the earliest date first."""
+        if (date := reader.date) is None:
+            return []
         found: dict[tuple[int, str], AwaitedDate] = {}
-        for read in (*reader.reads, *self._later_reads(reader)):
-            if reader.date is not None and read.selectors and not read.is_latest:
-                for each in self._of_read(read, *reader.date):
-                    found.setdefault((each.tick, each.schedule), each)
+        top = reader.levels[-1]
+        uses = cache(partial(read_date_names, self._queries, *date, top.run))
+        reads = [(top.graph.task(top.idx).name, read) for read in reader.reads]
+        for task, read in (*reads, *self._later_reads(reader.levels[0], uses)):
+            replaced = cache(partial(_replaced_before, uses, task, read.key.name))
+            for each in () if read.is_latest else self._of_read(read, replaced, *date):
+                found.setdefault((each.tick, each.schedule), each)
         return [found[key] for key in sorted(found)]
 
-    def _later_reads(self, reader: Reader) -> Iterator[PartitionRead]:
+    def _later_reads(self, own: Level, uses: _Uses) -> Iterator[tuple[str, PartitionRead]]:
         """An atomic run keeps its datasets from its first write to its end, so the dates before it
         couldn't write them any more. Each of its writers waits for what the run reads of them."""
-        own, top = reader.levels[0], reader.levels[-1]
-        if reader.date and own.graph.task(own.idx).writes and find_atomic(self._db, own.run):
-            uses = read_date_names(self._queries, *reader.date, top.run)
-            written = {use.dataset for use in uses if use.is_write}
-            for use in uses:
-                if use.dataset in written and not (use.is_write or use.is_vague):
-                    entry = DatasetUse("reads", use.dataset, "")
-                    key = latest_key(self._db, use.dataset, "")
-                    yield PartitionRead(entry, use.selectors, (), use.is_latest, key)
+        if not (own.graph.task(own.idx).writes and find_atomic(self._db, own.run)):
+            return
+        written = {use.dataset for use in uses() if use.is_write}
+        for use in uses():
+            if use.dataset in written and not (use.is_write or use.is_vague):
+                entry = DatasetUse("reads", use.dataset, "")
+                key = latest_key(self._db, use.dataset, "")
+                yield use.task, PartitionRead(entry, use.selectors, (), use.is_latest, key)
 
-    def _of_read(self, read: PartitionRead, own: str, own_tick: int) -> Iterator[AwaitedDate]:
+    def _of_read(
+        self, read: PartitionRead, replaced: Callable[[], set[str]], own: str, own_tick: int
+    ) -> Iterator[AwaitedDate]:
         name, settled = read.key.name, set[tuple[str, int, str]]()
         authors_of = cache(partial(self._read_authors, read.key))
         # The newest day of a window is what a writer with a star most likely has to create.
@@ -123,6 +132,9 @@ class DateSearch:
                 if key in settled or (write.use.is_vague and tick > own_tick):
                     continue
                 part = common_part(selector, write.selector) or selector
+                if not replaced().isdisjoint(with_parents(part)):
+                    if tick < own_tick or write.use.replaces:
+                        continue  # The reader's own run creates it, and hides earlier dates.
                 if self._is_to_come(write, part, authors_of):
                     settled.add(key)
                     if not self._has_written(write.due.run, task):
@@ -142,8 +154,13 @@ class DateSearch:
 
     def _read_authors(self, key: VersionKey, selector: str) -> _Authors:
         present = f"{IN_VERSION} AND p.content > {ABSENT}"
-        states = query_states(self._db, "p.workflow, p.date", present, key, [selector])
-        return {(workflow, date) for _, workflow, date in states}
+        return {
+            (workflow, date)
+            for layer in read_layers(self._db, key)
+            for _, workflow, date in query_states(
+                self._db, "p.workflow, p.date", present, layer, [selector]
+            )
+        }
 
     def _read_writes(self, dataset: str) -> SelectorIndex[_Write]:
         found = SelectorIndex[_Write]()
@@ -179,3 +196,14 @@ class DateSearch:
                     names.add(wait.after)
             found += sorted(names.difference(found))
         return found[1:]
+
+
+def _replaced_before(uses: _Uses, task: str, dataset: str) -> set[str]:
+    """Returns the names that a date's own tasks replace above one that reads them."""
+    found = set[str]()
+    for use in (use for use in uses() if use.dataset == dataset):
+        if not use.is_write and use.task == task:
+            break
+        if use.replaces:
+            found.update(use.selectors)
+    return found
