@@ -231,13 +231,15 @@ def test_only_a_success_that_can_be_saved_changes_a_dataset(ground):
         assert "deleted with state.json. " in deleted
         assert "`writes`" in dropped
 
-        look = {"shell": "ls data; cat data/rows; rm data/*", "writes": {"shop": "data"}}
+        look = {"shell": "ls data; cat data/rows; rm data/*", "writes": shop}
+        refused = client.start(deploy(ground, client, "look", {"look": look}), wait=True)
+        assert "it would empty dataset shop" in client.task(refused, "look").reason
+        look["writes"] = {"shop": {"folder": "data", "allow_empty": True}}
         trial = client.start(deploy(ground, client, "look", {"look": look}), wait=True, trial=True)
         run = succeed(client, "look")
         assert printed(client, trial, "look") == printed(client, run, "look") == "rows\ngood\n"
-        emptied, joined = sorted(warnings_of(client, run))
-        assert "another workflow already writes" in joined
-        assert emptied.endswith("grampus dataset put shop shop@1")
+        assert "another workflow already writes" in warnings_of(client, refused)[0]
+        assert client.datasets.files("shop") == []
     assert (ground.tmp / "precious").exists()
 
 

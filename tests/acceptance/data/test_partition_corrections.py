@@ -57,7 +57,7 @@ def test_a_put_outdates_the_dates_that_read_it_and_a_backfill_repairs_them(tmp_p
         client.wait(later := client.start("report", tick="2020-01-01"), timeout=120)
         for options in (["--dry-run"], ["--latest", "--dry-run"], ["--wait"]):
             said = ground.cli("run", "retry", repair.id, "--from", "it", *options).stderr
-            assert f"warning: the later run {later.id} has succeeded" in said
+            assert f"error: the later run {later.id} has succeeded" in said
 
 
 @pytest.mark.raft
