@@ -127,7 +127,7 @@ def test_goes_on_with_a_corrected_workflow(site: Site, tabs: Tabs, tmp_path: Pat
     assert run not in page.url
 
 
-def test_asks_before_it_retries_a_date_that_has_succeeded_since(site, tabs, tmp_path) -> None:
+def test_says_why_it_cannot_retry_a_date_that_has_succeeded_since(site, tabs, tmp_path) -> None:
     file = tmp_path / "overtaken.yaml"
     file.write_text(
         "{workflow: overtaken, params: {code: 0}, tasks: {load: {shell: 'exit {{ params.code }}'}}}"
@@ -139,15 +139,9 @@ def test_asks_before_it_retries_a_date_that_has_succeeded_since(site, tabs, tmp_
             for code in (1, 0)
         )
         page = tabs.open(f"/runs/{old}")
-        warning = page.get_by_role("dialog").get_by_role("alert")
         page.get_by_role("button", name="Retry load").click()
-        expect(warning).to_contain_text(f"The later run {new} has succeeded for the same date")
-        page.get_by_role("button", name="Cancel", exact=True).click()
-        assert not client.run(old).warnings
-        page.keyboard.press("r")
-        expect(warning).to_be_visible()
-        page.get_by_role("button", name="Retry", exact=True).click()
-        expect(page.locator(".run-warnings")).to_contain_text(new)
+        expect(page.get_by_text(f"later run {new} has succeeded for the same date")).to_be_visible()
+        assert client.run(old).state == "FAILED"
 
 
 def test_repairs_the_tasks_and_dates_selected_in_the_grid(site, tabs, tmp_path) -> None:
