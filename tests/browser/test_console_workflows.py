@@ -152,7 +152,7 @@ def test_outdated_dates_are_repaired_from_the_calendar(
         client.wait(client.start("balance", tick=days[0]), timeout=60)
         page = tabs.open("/workflows/balance?show=calendar")
         expect(page.get_by_role("button", name=re.compile(": outdated"))).to_have_count(2)
-        page.get_by_role("button", name=re.compile(": missing")).first.click()
+        page.get_by_role("button", name=f"{date.today() - timedelta(2)}: not run").click()
         page.get_by_role("button", name="Done elsewhere…").click()
         page.get_by_role("button", name="Mark 1 date as done").click()
         expect(page.get_by_role("button", name=re.compile(": succeeded"))).to_have_count(2)
