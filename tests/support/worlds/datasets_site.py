@@ -154,7 +154,8 @@ class Site(World):
         """Returns the tasks from which `--only outdated` reruns each date."""
         view = self.queries().workflow(workflow)
         plan = propose_repair(self.queries(), view, Scope(workflow), ADMIN, self.now)
-        return {tick: ",".join(x.tasks) for (_, tick), x in by_date(plan.answer.dates).items()}
+        dates = by_date(plan.answer.dates)
+        return {tick: ",".join(x.tasks) for (name, tick), x in dates.items() if name == workflow}
 
     def backfill(self, workflow, dates):
         """Starts consecutive dates all at once, and returns their runs."""

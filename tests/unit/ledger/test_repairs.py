@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from unittest.mock import Mock
 
 import pytest
 
+from grampus import shell, workflow
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import AutoRepair
 from grampus.errors import InvalidInput
@@ -97,12 +98,12 @@ def leader(tmp_path):
         yield Leader(x)
 
 
-def march(first, last, workflow="load"):
-    return {"workflow": workflow, "first": f"2026-03-0{first}", "last": f"2026-03-0{last}"}
+def march(first, last):
+    return {"first": f"2026-03-0{first}", "last": f"2026-03-0{last}"}
 
 
-def february(first, last, workflow="load"):
-    return {"workflow": workflow, "first": f"2026-02-{first}", "last": f"2026-02-{last}"}
+def february(first, last, name="load"):
+    return {"workflow": name, "first": f"2026-02-{first}", "last": f"2026-02-{last}"}
 
 
 def test_a_repair_runs_failed_dates_and_their_followers_under_any_leader(leader):
@@ -301,6 +302,14 @@ def test_a_workflow_takes_the_option_of_its_project(tmp_path, own, expected):
     (tmp_path / "grampus.yaml").write_text(project)
     (tmp_path / "load.yaml").write_text(LOAD + own)
     assert load(tmp_path / "load.yaml")[0].workflow.repair == expected
+
+
+def test_a_function_takes_the_option_too():
+    @workflow(schedule="0 2 * * *", repair={"within": timedelta(days=2)})
+    def nightly():
+        shell("fetch", name="fetch")
+
+    assert nightly.definition().repair == AutoRepair(2 * DAY_S * 1000, 1)
 
 
 @pytest.mark.parametrize("value", ["true", "{within: soon}", "{max_parallel: 0}", "{age: 3d}"])
