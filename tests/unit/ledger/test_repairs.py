@@ -309,7 +309,7 @@ def test_a_function_takes_the_option_too():
     def nightly():
         shell("fetch", name="fetch")
 
-    assert nightly.definition().repair == AutoRepair(2 * DAY_S * 1000, 1)
+    assert nightly.trace().workflow.repair == AutoRepair(2 * DAY_S * 1000, 1)
 
 
 @pytest.mark.parametrize("value", ["true", "{within: soon}", "{max_parallel: 0}", "{age: 3d}"])
