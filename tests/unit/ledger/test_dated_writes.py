@@ -14,10 +14,12 @@ from grampus.errors import Refused
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.datasets.earlier_workflows import judge_earlier
 from grampus.ledger.datasets.history import read_origin
+from grampus.ledger.datasets.undo_plan import plan_undo, read_undone_runs
 from grampus.ledger.date_states.states import read_states
-from grampus.ledger.runs.commands import DeleteWorkflow, RetryRun, SubmitPart, SubmitRun
+from grampus.ledger.runs.commands import DeleteWorkflow, PauseRun, RetryRun, SubmitPart, SubmitRun
 from tests.support.worlds.datasets_site import change, reader, writer
 from tests.support.worlds.table_site import ITEM, TODAY, TableSite, reads
+from tests.support.worlds.writers_site import CALLER, WritersSite, writes
 from tests.unit.ledger.test_data_rules import error_of, start_by_hand
 
 FAILED = AttemptState.FAILED
@@ -269,6 +271,48 @@ def test_the_partitions_of_a_vanished_element_go_before_the_next_task_starts(par
     assert sorted(site.seen(site.run(1, {"day=2": "b"}, params=params))[0]) == left
 
 
+def test_a_dynamic_run_starts_without_the_calls_of_its_dates_earlier_run():
+    site = WritersSite()
+    site.publish("w", *CALLER, data_rules=3)
+    for calls, sizes in (["d=1", "d=1", "d=2"], {"d=1": 2, "d=2": 1}), (["d=1"], {"d=1": 1}):
+        run = site.start("w", 1)
+        site.call(run, calls)
+        while key := next((x for x, order in site.attempts.items() if order.index), None):
+            site.succeed(key)
+        site.end(run)
+        assert (site.state(run), site.sizes("a")) == (RunState.SUCCEEDED, sizes)
+
+
+def test_a_late_success_does_not_count_if_its_base_has_changed_below_the_table():
+    site = WritersSite()
+    site.publish("w", writes("a/d=1"), data_rules=3)
+
+    def play(date):
+        run = site.start("w", date)
+        site.lead()
+        site.finish(run)
+
+    play(1)
+    play(3)
+    late = site.start("w", 3)
+    site.lead()
+    site.do(PauseRun(site.now, late, "ann"))
+    ((key, view),) = site.lose_all().items()
+    play(2)
+    assert not site.succeed(key, view)
+
+
+def test_a_summary_comes_after_the_ticks_that_it_has_waited_for():
+    site = Tables(task("day=0"))
+    site.publish("compact", task("day=0"), data_rules=3)
+    for date in 1, 2, 3:
+        site.run(date, ("day=0", str(date)))
+    run = site.begin(1, "compact")
+    site.db.execute("INSERT INTO run_link VALUES (?, '', 'w', 1, 9, 9999, '')", (run,))
+    site.step(("day=0", "."))
+    assert (site.table(), site.outdated()) == ({"day=0": "123."}, [])
+
+
 def test_a_renamed_task_does_not_double_its_rows():
     site = Tables(task("*"))
     site.run(1, {"day=1": "a", "day=2": "stray"})
@@ -456,6 +500,17 @@ def test_after_an_undo_the_dates_that_built_on_it_run_again(is_last):
     site.run(2, ("month=1", "b"))
     site.run(3, ("month=1", "c"))
     assert (site.table()["month=1"], site.outdated()) == ("abc", [])
+
+
+@pytest.mark.parametrize(("replace", "left"), [(False, {}), (True, {"day=2": "b"})])
+def test_later_partitions_go_back_too_if_their_cursor_does(replace, left):
+    cursor = task(name="advance", dataset="shop", replace=replace, after=("load",))
+    site = Tables(task(TODAY, replace=True), cursor)
+    first, second = site.run(1, {"day=1": "a"}, "1"), site.run(2, {"day=2": "b"}, "2")
+    undone = read_undone_runs(site.queries(), plan_undo(site.queries(), first), ALL_NAMES, first)
+    assert [(x.run, x.remaining) for x in undone] == [(first, []), (second, ["sales"] * replace)]
+    site.undo(first)
+    assert site.table() == left
 
 
 # -- the upgrade

@@ -20,7 +20,7 @@ from grampus.ledger.runs.dataset_rows import VersionKey, read_selectors, trial_o
 from grampus.ledger.runs.former_names import with_workflow, workflow_of_run
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import StoredPartition, read_content_ids, with_contents
-from grampus.ledger.runs.partition_stacks import read_parts, read_stacks
+from grampus.ledger.runs.partition_stacks import read_parts, read_stacks, read_stored
 from grampus.storage.sqlite import Database
 
 _DATE = "SELECT t.tick, t.schedule, r.params FROM run_tick t JOIN run r ON r.id = run WHERE run = ?"
@@ -92,6 +92,11 @@ class DatedWriter:
                 break
             run, _, graph, _ = levels[0]
         return state
+
+    def has_layers_after(self, key: VersionKey) -> bool:
+        """Returns True if a date has written its partitions since, even one that is hidden."""
+        stacks = read_stored(self._db, self.name, "", self.read_parts(key))
+        return any(each.version > key.version for stack in stacks.values() for each in stack)
 
     def read_bases(self, key: VersionKey) -> list[StoredPartition]:
         """Returns what the dates before it have left in its partitions. `key` is the table."""

@@ -266,6 +266,8 @@ def _why_too_late(tx: RunTransaction, run: str, graph: Graph, index: int, base: 
     if name in graph.partly_written(index):
         is_taken = find_rival(db, run, graph, index) is not None
         has_changed = changed_since(db, base, read_selectors(db, run, index, name), line)
+        if writer := find_dated_writer(db, tx.find_graph, run, index, name):
+            has_changed = has_changed or writer.has_layers_after(base)
     else:
         is_taken = read_writer(db, name, trial_of(db, run)) is not None
         has_changed = latest_key(db, name, line) != base
