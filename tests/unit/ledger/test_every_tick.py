@@ -14,10 +14,12 @@ from grampus.domain.workflow import Param, Schedule, Shell, Task
 from grampus.ledger.date_states.states import read_states
 from grampus.ledger.runs.queries.windows import find_window
 from grampus.ledger.runs.tick_uses import read_tick_use
+from grampus.ledger.tick_windows.dated import covered_by
 from grampus.ledger.tick_windows.earlier_ticks import judge_earlier_ticks, list_earlier_schedules
 from grampus.protocol import Report
 from grampus.scheduler.workers.reports import ReportWriter
 from grampus.sdk.context import Context
+from tests.support.worlds.coverage_world import Loads
 from tests.support.worlds.dates_world import ADMIN, Dates, tick
 from tests.support.worlds.deadline_world import HOUR
 from tests.support.worlds.following_world import text
@@ -269,3 +271,15 @@ def test_a_follower_with_per_has_its_period_as_its_window(site):
     runs = [*site.of("summary"), *site.of("mail")]
     assert [run.params["window"] for run in runs] == ["2026-11-21 2026-11-21 2026-11-22"] * 3
     assert {find_window(site.queries(), run.id).begin for run in runs} == {tick("11-21T00:00")}
+
+
+def test_a_period_that_catches_up_covers_exactly_the_failed_one(site):
+    site.add("load", cron("0 2 * * *"), DAY)
+    site.add("summary", per(), COVERED)
+    site.failing = [("summary", "22 00:00")]
+    site.nights("11-24T03:00")
+    since = [text(Loads.covered(site, run.id)) for run in site.of("summary")]
+    assert since == ["21 00:00", "22 00:00", "22 00:00", "24 00:00"]
+    found = [covered_by(site.ledger.database, "summary", run.tick) for run in site.of("summary")]
+    assert found == [None, tick("11-23T00:00"), None, None]
+    assert site.states() == {}
