@@ -12,7 +12,7 @@ from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from grampus.domain.flow.elements import PARAM_INPUT
 from grampus.errors import UsageError
@@ -27,6 +27,7 @@ from grampus.tasks.masking.cell_secrets import (
 from grampus.tasks.secret_values import held
 
 _NO_START = datetime.datetime.min
+_TICK_FIELDS = {"tick": "tick", "tick_end": "tick", "tick_start": "tick_start"}
 
 
 @dataclass(frozen=True)
@@ -81,29 +82,20 @@ class Context:
         )
 
     def __post_init__(self) -> None:
-        if self.tick_start is _NO_START:
-            object.__setattr__(self, "tick_start", self.tick)
-        if self.tick_end is _NO_START:
-            object.__setattr__(self, "tick_end", self.tick)
+        fields = vars(self)
+        for name in ("tick_start", "tick_end"):
+            if fields[name] is _NO_START:
+                fields[name] = fields["tick"]
 
+    if not TYPE_CHECKING:  # Type checkers would accept any attribute.
 
-class _TickField:
-    """Tells the cluster that a task uses its tick, which no definition shows for `context()`."""
-
-    def __init__(self, name: str, reported: str) -> None:
-        self._name, self._reported = name, reported
-
-    def __get__(self, instance: Context | None, owner: type | None = None) -> Any:
-        if instance is None:
-            return self
-        # Printing the context isn't a use, and its own methods only copy the tick.
-        is_own = sys._getframe(1).f_code.co_name in ("__repr__", "__post_init__")
-        if not is_own and LOCAL.get() is None:
-            _report_tick(os.environ.get("GRAMPUS_METRICS", ""), self._reported)
-        return vars(instance)[self._name]
-
-    def __set__(self, instance: Context, value: datetime.datetime) -> None:
-        vars(instance)[self._name] = value
+        def __getattribute__(self, name: str) -> Any:
+            """Tells the cluster that the task uses its tick, which no definition shows. Printing
+            the context isn't a use."""
+            if name in _TICK_FIELDS and sys._getframe(1).f_code.co_name != "__repr__":
+                if LOCAL.get() is None:
+                    _report_tick(os.environ.get("GRAMPUS_METRICS", ""), _TICK_FIELDS[name])
+            return object.__getattribute__(self, name)
 
 
 @functools.lru_cache(maxsize=2)
@@ -116,8 +108,6 @@ def _report_tick(stream: str, name: str) -> None:
         append_warning(stream, name, TICK_FIELD)
 
 
-for _name, _reported in (("tick", "tick"), ("tick_end", "tick"), ("tick_start", "tick_start")):
-    setattr(Context, _name, _TickField(_name, _reported))
 watch_fields(Context)
 
 

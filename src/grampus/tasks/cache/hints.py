@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Callable
 
 #: Set in the environment of a watched task.
 WATCHED = "GRAMPUS_WATCHED"
@@ -80,11 +81,12 @@ def watch_function(wrapper: type) -> None:
 
 def watch_fields(context: type) -> None:
     """In a watched task, reports each field that is read from an instance of `context`."""
+    usual: Callable[[object, str], object] = vars(context)["__getattribute__"]
 
     def read(self: object, name: str) -> object:
         if sys._getframe(1).f_code.co_name != "__post_init__":
             hint("context", name)
-        return object.__getattribute__(self, name)
+        return usual(self, name)
 
     if WATCHED in os.environ:
         context.__getattribute__ = read  # type: ignore[method-assign, assignment]

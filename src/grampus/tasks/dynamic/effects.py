@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Callable
 from contextlib import ExitStack
 
 from grampus.tasks.effects.kinds import Effect, Kind
@@ -16,6 +17,7 @@ from grampus.tasks.reports.run_warnings import warn
 
 class ReplayEffects:
     def __init__(self) -> None:
+        self._usual_reads: dict[type, Callable[[object, str], object]] = {}
         self._first = ""
         #: The folders of the tasks' datasets, until the function has been warned about one.
         self.datasets: list[str] = []
@@ -33,11 +35,12 @@ class ReplayEffects:
 
     def watch_fields(self, kind: type, *names: str) -> None:
         """Watches the fields of a class whose values differ between attempts."""
+        usual = self._usual_reads.setdefault(kind, vars(kind)["__getattribute__"])
 
         def read(instance: object, name: str) -> object:
             if name in names and self._watcher is not None:
                 self._watcher.notice(Kind.PROCESS)
-            return object.__getattribute__(instance, name)
+            return usual(instance, name)
 
         kind.__getattribute__ = read  # type: ignore[method-assign,assignment]
 
