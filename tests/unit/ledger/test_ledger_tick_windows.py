@@ -359,3 +359,10 @@ def test_a_version_from_before_the_template_is_refused_too(world, successor):
     world.plan_by(at(2), successor)
     load(world, "11-03")
     assert bool(refusal(world, repeat(world, run, "retry"))) == (successor is CATCHING_UP)
+
+
+def test_a_covered_date_runs_again_once_no_version_in_use_catches_up(world, failed):
+    load(world, "11-03")
+    world.plan_by(at(2), Task("call", StartWorkflow("inner")))
+    world.add("inner")
+    assert not refusal(world, repeat(world, failed, "by hand"))
