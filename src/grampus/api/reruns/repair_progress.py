@@ -16,7 +16,7 @@ from grampus.ledger.backfills.rows import FAILED, OPEN, RUNNING, SUCCEEDED
 from grampus.ledger.backfills.waits import why_waits
 from grampus.ledger.date_states.causes import Causes
 from grampus.ledger.date_states.pipeline import read_pipeline
-from grampus.ledger.date_states.states import read_states
+from grampus.ledger.date_states.summary import current_states
 from grampus.ledger.repairs.plan import Plan
 from grampus.ledger.repairs.queries import read_plan, read_repair_view
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -31,7 +31,7 @@ def read_progress(
 ) -> dict[str, Any]:
     """Returns the fields of `BackfillDetails` that a repair computes."""
     with queries.database.transaction():
-        repair, states = read_repair_view(queries, view.id), read_states(queries, now)
+        repair, states = read_repair_view(queries, view.id), current_states(queries)
         causes = Causes(queries, states, visible)
         sees_all = all(map(visible.has, (*repair.scope.pipeline, *repair.scope.allowed)))
         lines: dict[Date, tuple[str, str, str]] = {}
