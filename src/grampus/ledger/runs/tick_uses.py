@@ -28,7 +28,7 @@ _own_uses: WeakKeyDictionary[Graph, TickUse] = WeakKeyDictionary()
 
 def read_tick_use(db: Database, find_graph: FindGraph, name: str) -> TickUse:
     """Returns how the newest version of a workflow uses its tick. `name` is the full name of a
-    schedule, or a workflow for all of its schedules. `is_dated` of the result is rule 1."""
+    schedule, or a workflow for all of its schedules. `is_dated` of the result is rule 6."""
     return _Uses(db, find_graph).of(name)
 
 
