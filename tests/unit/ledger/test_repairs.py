@@ -12,7 +12,11 @@ from grampus.domain.run import AttemptState
 from grampus.domain.workflow import AutoRepair
 from grampus.errors import InvalidInput
 from grampus.ledger.backfills import reporting
+from grampus.ledger.backfills.repair_commands import BeginRepair, Scope
+from grampus.ledger.commands import Refusal
+from grampus.ledger.repairs import automatic
 from grampus.ledger.repairs.automatic import RETRY_DELAYS
+from grampus.scheduler.starts.repair_planner import RepairPlanner
 from grampus.sdk.loading.load import load
 from tests.support.worlds.datasets_site import change
 from tests.support.worlds.whole_leader import Refused, whole_leader
@@ -185,6 +189,34 @@ def test_a_run_that_waits_for_a_failed_date_simply_goes_on(leader):
     assert (leader.progress(id), leader.unfinished()) == ({"load 1": "SUCCEEDED"}, {})
 
 
+def test_a_repair_leaves_the_workflows_that_its_author_may_not_run(leader):
+    leader.publish(LOAD, TOTAL)
+    leader.nights(1, failing={"load 1"})
+    scope = Scope("load", dependents=True, pipeline=("load", "total"), allowed=("load",))
+    leader.site.do(BeginRepair(leader.site.now, id := "bf-aaaaaaaaaaaa", scope, "ann"))
+    assert leader.work() == ["load 1"]
+    assert leader.progress(id) == {"load 1": "SUCCEEDED", "total 1": "FAILED"}
+
+
+def test_a_step_is_refused_if_the_date_has_had_another_run_since(leader):
+    site = leader.site
+    leader.publish(LOAD)
+    leader.nights(1, failing={"load 1"})
+    site.kill()
+    site.propose(BeginRepair(site.now, "bf-aaaaaaaaaaaa", Scope("load", allowed=("load",)), "ann"))
+    (step,) = RepairPlanner().next_commands(site.queries(), site.now, site.scheduler.epoch)
+    site.end(site.start("load", step.tick))
+    assert site.propose(step) == [Refusal("conflict", "the date has another run")]
+
+
+def test_a_repair_leaves_later_ticks_to_their_schedule(leader):
+    leader.publish(LOAD)
+    leader.nights(1, failing={"load 1"})
+    id = leader.start(ALL)
+    leader.nights(1, failing={"load 2"})
+    assert (leader.show(id)["state"], leader.unfinished()) == ("SUCCEEDED", {"load 2": "failed"})
+
+
 def test_a_backfill_names_the_followers_that_it_leaves_behind_or_runs_them(leader):
     leader.publish(LOAD, TOTAL)
     id = leader.start(february(10, 11))
@@ -278,6 +310,28 @@ def test_some_dates_never_repair_themselves(leader, why):
     leader.site.wait(3_600)
     assert leader.work() == ["load 3"] * (why != "manual")
     assert "load 1" in leader.unfinished()
+
+
+def test_a_cancelled_automatic_repair_has_no_successor_for_an_hour(leader):
+    leader.publish(LOAD)
+    leader.nights(2, failing={"load 1", "load 2"})
+    leader.site.wait(60)
+    leader.publish(LOAD + "repair: auto")
+    leader.site.wait(5)
+    leader.site.ask("POST", "/backfills/last/cancel")
+    leader.site.wait(3_500)
+    assert leader.work() == []
+    leader.site.wait(100)
+    assert leader.work() == ["load 2"]
+
+
+def test_a_date_that_keeps_becoming_outdated_is_left_for_the_day(leader, monkeypatch):
+    monkeypatch.setattr(automatic, "MAX_DAILY_RUNS", 2)
+    leader.publish(LOAD, TOTAL + "repair: auto")
+    leader.nights(1)
+    for is_repaired in (True, True, False):
+        leader.site.ask("POST", "/runs", {"workflow": "load", "tick": "2026-03-01"})
+        assert ("total 1" in leader.work()) == is_repaired
 
 
 def test_an_automatic_repair_leaves_a_place_for_the_schedule(leader):
