@@ -565,7 +565,11 @@ def test_a_step_that_may_not_be_a_fork_does_not_join_one(forks):
     chain = forks.run(FORK, cold, "pass", files=files, preload=EMPTY)
     assert list(map(bool, chain.results())) == [True, False, False]
     assert chain.process("s1").why_new == "it can't run in a fork"
-    assert servers_of(forks, (FORK, WRITES), (FORK, WRITES)) == [False, False]
+
+
+def test_steps_with_a_dataset_share_a_fork(forks):
+    first, second = servers_of(forks, (FORK, WRITES), (FORK, WRITES))
+    assert first == second is not False
 
 
 def test_a_fork_has_its_own_secrets_and_keeps_its_limit(forks):
