@@ -151,6 +151,16 @@ def test_the_dates_of_a_deleted_workflow_hide_nothing():
     assert (site.table(), site.latest()[1]) == ({"day=0": "new"}, "new")
 
 
+def test_an_earlier_backfill_of_another_workflow_does_not_spare_the_latest_date():
+    site = Tables(task(dataset="shop", replace=True))
+    site.publish("history", task(dataset="shop", replace=True), data_rules=3)
+    site.run(5, "same")
+    site.run(1, "same", workflow="history")
+    assert site.outdated() == []
+    site.run(2, "other")
+    assert site.outdated() == [("w", 5)]
+
+
 def test_the_version_that_brings_the_table_back_has_its_date():
     site = Tables(task(dataset="shop", replace=True))
     for date in 5, 1, 2:
@@ -192,9 +202,11 @@ def test_a_put_is_the_table_until_the_latest_date_writes_again():
     site.run(3, {"day=0": "3"}, "3")
     site.put_some({"day=0": "put"})
     site.put("put")
-    older = site.run(1, {"day=0": "1"}, "1")
+    older = site.run(1, {"day=0": "3"}, "1")
     assert (site.table(), site.latest()[1], site.outdated()) == ({"day=0": "put"}, "put", [])
     assert "sales/day=0 didn't change" in site.warnings(older)[0]
+    site.run(1, {"day=0": "corrected"}, "1")
+    assert (site.table(), site.outdated()) == ({"day=0": "put"}, [("w", 3)])
     site.run(3, {"day=0": "again"}, "again")
     assert (site.table(), site.latest()[1]) == ({"day=0": "again"}, "again")
 

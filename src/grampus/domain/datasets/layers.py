@@ -162,18 +162,23 @@ def find_rebased(old: Stack, new: Stack) -> Iterator[Layer]:
 
 
 def find_overruling(old: Stack, new: Stack, writer: Layer, now: int) -> Layer | None:
-    """Returns the later layer that hides what a date has just replaced, if its data differs."""
-    due = [each for each in new if not is_future(each.date, now)]
-    top = next((each for each in reversed(due) if each.replaces or each.is_floor), None)
-    if top is None or top.moment <= writer.moment or top.has_date_of(writer):
-        return None
+    """Returns the later layer that hides what a date has just replaced, if its data differs. The
+    latest date comes before a floor above it, because only a date can fetch a correction."""
     before, after = (
         [each for each in stack if each.replaces and each.has_date_of(writer)]
         for stack in (old, new)
     )
-    if before == after or (after[-1].fingerprint if after else "") == top.fingerprint:
+    if before == after:
         return None
-    return top
+    later = [
+        each
+        for each in reversed(new)
+        if each.moment > writer.moment and not is_future(each.date, now)
+    ]
+    dated = [x for x in later if x.replaces and not (x.is_floor or x.has_date_of(writer))]
+    floors = [each for each in later[:1] if each.is_floor]
+    fingerprint = after[-1].fingerprint if after else ""
+    return next((each for each in (*dated[:1], *floors) if each.fingerprint != fingerprint), None)
 
 
 def shorten(stack: Stack) -> list[Layer]:
