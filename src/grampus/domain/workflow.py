@@ -744,11 +744,15 @@ class Deadline(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     tz: str | None = None
 
 
+#: What `within: all` stands for. No tick is that old.
+ANY_AGE = 2**53
+
+
 class AutoRepair(Struct, frozen=True, forbid_unknown_fields=True):
     """The limits within which a workflow's unfinished dates run again by themselves."""
 
     #: How old a tick may be, in ms.
-    within: Annotated[int, Meta(ge=1, le=2**53)] = 30 * 86_400_000
+    within: Annotated[int, Meta(ge=1, le=ANY_AGE)] = 30 * 86_400_000
     max_parallel: Annotated[int, Meta(ge=1, le=100)] = 1
 
 

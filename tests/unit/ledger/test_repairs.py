@@ -18,6 +18,7 @@ from grampus.ledger.repairs import automatic
 from grampus.ledger.repairs.automatic import RETRY_DELAYS
 from grampus.scheduler.starts.repair_planner import RepairPlanner
 from grampus.sdk.loading.load import load
+from grampus.sdk.loading.yaml.dump import dump
 from tests.support.worlds.datasets_site import change
 from tests.support.worlds.whole_leader import Refused, whole_leader
 
@@ -356,6 +357,17 @@ def test_a_workflow_takes_the_option_of_its_project(tmp_path, own, expected):
     (tmp_path / "grampus.yaml").write_text(project)
     (tmp_path / "load.yaml").write_text(LOAD + own)
     assert load(tmp_path / "load.yaml")[0].workflow.repair == expected
+
+
+@pytest.mark.parametrize(("within", "repaired"), [("3650d", []), ("all", ["load 1"])])
+def test_a_date_of_any_age_can_be_repaired(leader, tmp_path, within, repaired):
+    (file := tmp_path / "load.yaml").write_text(f"{LOAD}repair: {{within: {within}}}")
+    leader.publish(dump(load(file)[0].workflow))
+    leader.site.ask("POST", "/runs", {"workflow": "load", "tick": "2013-03-01"})
+    leader.failing = {"load 1"}
+    leader.work()
+    leader.site.wait(100)
+    assert leader.work() == repaired
 
 
 def test_a_function_takes_the_option_too():

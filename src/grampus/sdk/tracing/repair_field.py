@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from grampus.domain.scalars.duration import parse_duration
-from grampus.domain.workflow import AutoRepair
+from grampus.domain.workflow import ANY_AGE, AutoRepair
 from grampus.system.project_root import project_field
 
 _ALLOWED = "auto, manual, or the limits of auto, such as {within: 30d, max_parallel: 2}"
@@ -26,12 +26,14 @@ def repair(value: Any) -> AutoRepair | None:
         raise ValueError("a `max_parallel` from 1 to 100")
     if within is None:
         return AutoRepair(max_parallel=int(parallel))
+    if within == "all":
+        return AutoRepair(ANY_AGE, int(parallel))
     with suppress(ValueError):
         if ms := parse_duration(
             within.total_seconds() if isinstance(within, timedelta) else within
         ):
             return AutoRepair(ms, int(parallel))
-    raise ValueError("a duration for `within`, such as 30d")
+    raise ValueError("a `within` of up to ten years, such as 30d, or all")
 
 
 def project_repair(folder: Path) -> AutoRepair | None:

@@ -18,6 +18,7 @@ from grampus.domain.scalars.duration import format_duration
 from grampus.domain.scalars.size import format_size
 from grampus.domain.task_options import TASK_OPTIONS
 from grampus.domain.workflow import (
+    ANY_AGE,
     Approve,
     Deadline,
     Endpoint,
@@ -203,8 +204,9 @@ def _workflow(workflow: Workflow) -> dict[str, Any]:
     if workflow.deadline is not None:
         top["deadline"] = _changed(workflow.deadline, Deadline())
     if workflow.repair is not None:
-        within, parallel = format_duration(workflow.repair.within), workflow.repair.max_parallel
-        top["repair"] = {"within": within, "max_parallel": parallel}
+        age = workflow.repair.within
+        within = "all" if age == ANY_AGE else format_duration(age)
+        top["repair"] = {"within": within, "max_parallel": workflow.repair.max_parallel}
     if workflow.notify:
         top["notify"] = [{"on": list(rule.on), "to": rule.to} for rule in workflow.notify]
     if workflow.params:
