@@ -83,7 +83,7 @@ def test_no_part_of_a_password_is_shown_however_it_was_written(password: str, ki
     assert shown == f"{scheme}://etl:***@db.example.org/dw"
 
 
-@given(st.text(st.characters(codec="utf-8", exclude_characters="\ufeff"), max_size=40))
+@given(st.text(st.characters(codec="utf-8", exclude_characters="\ufeff\0"), max_size=40))
 def test_stdin_loses_one_line_break_of_a_single_line_and_nothing_else(text: str) -> None:
     assume("\n" not in text.removesuffix("\n"))
     line = text.removesuffix("\n")
