@@ -335,6 +335,23 @@ def test_a_date_that_keeps_becoming_outdated_is_left_for_the_day(leader, monkeyp
         assert ("total 1" in leader.work()) == is_repaired
 
 
+@pytest.mark.parametrize("reverse", [False, True])
+def test_a_backfill_below_the_latest_date_repairs_it_once(leader, monkeypatch, reverse):
+    """Each older date outdates the latest one, which must not use up its runs for the day."""
+    monkeypatch.setattr(automatic, "MAX_DAILY_RUNS", 2)
+    leader.publish(APPENDS.replace("out", "{folder: out, replace: true}") + "repair: auto")
+    leader.nights(1)
+    leader.start(
+        {"workflow": "load", "first": "2026-02-11", "last": "2026-02-16", "reverse": reverse}
+    )
+    ran = []
+    for _ in range(12):
+        leader.site.wait(10)
+        ran += leader.work(most=1)
+    assert not leader.unfinished()
+    assert ran.count("load 1") == 1
+
+
 def test_an_automatic_repair_leaves_a_place_for_the_schedule(leader):
     leader.publish(LOAD)
     leader.nights(4, failing={f"load {day}" for day in range(1, 5)})

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from grampus.domain.scalars.duration import UNITS
-from grampus.domain.schedules.outdated import Date
+from grampus.domain.schedules.outdated import OVERRULED, Date, Link
+from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.date_states.states import DateState
 from grampus.ledger.repairs.plan import Plan, order_dates
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -16,6 +17,10 @@ MAX_DAILY_RUNS = 30
 _RECENT = """
 SELECT total(runs), max(iif(state = 'FAILED' AND run = '' AND runs, at, NULL)) FROM repair_date
 WHERE schedule = ? AND tick = ? AND at > ?
+"""
+_IS_BACKFILLED = """
+SELECT 1 FROM backfill WHERE workflow = ? AND ended IS NULL AND state = 'RUNNING'
+AND selected != 'repair' AND ? BETWEEN first AND last
 """
 _IS_PAUSED = "SELECT 1 FROM schedule WHERE workflow = ? AND paused"
 
@@ -48,7 +53,17 @@ def _why_not_now(queries: RunQueries, date: Date, state: DateState, now: int) ->
             return "it has only just failed"
     if db.one(_IS_PAUSED, date[:1]):
         return "its schedule is paused"
+    if due is None and state.stale and all(_will_recur(queries, link) for link in state.stale):
+        return "a backfill of earlier dates is going to outdate it again"
     runs, unstarted = db.one(_RECENT, (*date, now - UNITS["d"]))
     if unstarted is not None and due is None:
         return "its run couldn't be created"
     return f"it has run {runs:.0f} times within a day" if runs >= MAX_DAILY_RUNS else ""
+
+
+def _will_recur(queries: RunQueries, link: Link) -> bool:
+    """Each date of a backfill outdates the later date that hides it. One repair covers them all."""
+    if not link.used.startswith(OVERRULED):
+        return False
+    workflow = workflow_of(link.schedule)
+    return queries.database.one(_IS_BACKFILLED, (workflow, link.first)) is not None
