@@ -96,9 +96,9 @@ class _Clock:
 
 
 class WholeLeader(TableSite):
-    def __init__(self, now, folder):
+    def __init__(self, now, folder, version=None):
         self._drivers, self._tasks = [], []
-        super().__init__()
+        super().__init__(version=version)
         self.now, self._folder, self._loop = now, folder, _Loop(self)
         self.reads, self.clock = _Reads(self), _Clock(self)
         self._proposer = Proposer(Mock(propose=self._commit, read_barrier=AsyncMock()))
@@ -198,8 +198,8 @@ class WholeLeader(TableSite):
 
 
 @contextmanager
-def whole_leader(now, folder):
-    leader = WholeLeader(now, folder)
+def whole_leader(now, folder, version=None):
+    leader = WholeLeader(now, folder, version)
     try:
         yield leader
     finally:
