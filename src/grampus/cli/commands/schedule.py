@@ -219,8 +219,10 @@ def dates(
     print_table(("DATE", "SCHEDULE", "STATE", "WHY"), rows)
     if found.more:
         note(f"and {count_text(found.more, 'later date')}; use --limit to see more")
-    if first := next((each for each in found.unfinished if each.state in TO_REPAIR), None):
-        note(f"to bring them up to date: {repair_command(workflow or first.schedule)}")
+    # The oldest date's workflow need not be upstream of the others.
+    names = (workflow or each.schedule for each in found.unfinished if each.state in TO_REPAIR)
+    for name in dict.fromkeys(names):
+        note(f"to bring them up to date: {repair_command(name)}")
 
 
 def _note_kept(name: str, kept: int) -> None:
