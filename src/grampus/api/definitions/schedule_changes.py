@@ -1,4 +1,4 @@
-"""Says what a new version changes about a workflow's ticks, beyond what its definition shows."""
+"""Says what a new version changes about a workflow's dates, beyond what its definition shows."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from grampus.domain.schedules.tick_names import describe_tick
 from grampus.domain.schedules.tick_use import Grain, TickUse, combine
 from grampus.domain.schedules.window_starts import has_tick
 from grampus.domain.workflow import Workflow
+from grampus.ledger.datasets.earlier_workflows import describe_lost_options
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.tick_uses import read_tick_use
 from grampus.ledger.tick_windows.earlier_ticks import describe_new_rules
@@ -31,6 +32,7 @@ def describe_schedule_changes(
         return []
     return [
         *describe_new_rules(queries, old.workflow, new),
+        *describe_lost_options(queries, old, new),
         *_moves(queries, old.workflow, new, now),
     ]
 

@@ -19,6 +19,7 @@ from grampus.domain.access.visible import Visible
 from grampus.domain.definition.file_changes import differs_beyond_files
 from grampus.domain.schedules.tick_rules import with_tick_rules
 from grampus.domain.workflow import Workflow
+from grampus.ledger.datasets.earlier_workflows import has_earlier_writers
 from grampus.ledger.deployments.commands import RENAMED_TO, Changed, Published
 from grampus.ledger.deployments.queries import read_origin
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -36,6 +37,12 @@ def spend_on_plan(queries: RunQueries, names: list[str]) -> None:
     if queries.database.meter is not None:
         for name in names:
             queries.workflow(name)
+
+
+def _is_from_earlier_release(queries: RunQueries, name: str, version: int) -> bool:
+    if (old := queries.graph(name, version)) is None:
+        return False
+    return with_tick_rules(old.workflow) != old.workflow or has_earlier_writers(queries, old)
 
 
 class Plan:
@@ -100,8 +107,7 @@ class Plan:
 
     async def _describe_unseen(self, new: Workflow, before: int) -> str:
         """Says why a definition counts as changed, although its text is the same."""
-        view = await self._backend.reads.query(RunQueries.workflow, new.name, before)
-        if view is not None and with_tick_rules(view.definition) != view.definition:
+        if await self._backend.reads.query(_is_from_earlier_release, new.name, before):
             return "it was last published by an earlier release"
         return "the definition differs only in hidden values, such as a password"
 

@@ -16,7 +16,11 @@ from grampus.domain.health.settings import judge_look_ups, judge_settings
 from grampus.ledger.access.scopes import list_with_all_keys
 from grampus.ledger.airflow.emulated import list_emulated
 from grampus.ledger.apply_versions import SHARE_VERSION
-from grampus.ledger.datasets.earlier_workflows import judge_earlier, list_earlier_users
+from grampus.ledger.datasets.earlier_workflows import (
+    join_conditions,
+    judge_earlier,
+    list_earlier_users,
+)
 from grampus.ledger.health import queries
 from grampus.ledger.health.usage import read_usage
 from grampus.ledger.notes.rights_queries import list_published_in_homes
@@ -116,7 +120,8 @@ class Survey:
                 if condition := await self._query(judge_earlier_ticks, name):
                     found[name] = condition
             for name in names:  # One at a time, because each may have to render templates.
-                if condition := await self._query(judge_earlier, name):
+                of_data = await self._query(judge_earlier, name)
+                if condition := join_conditions(of_data, found.get(name)):
                     found[name] = condition
         self._earlier = found
         return list(found.values())
