@@ -186,7 +186,7 @@ class PeriodGaps:
             return True
         if run.schedule is None:
             return self._is_repeated(run)
-        return self._history.is_caught_up(run.tick)
+        return self._history.is_made_up_for(run.tick)
 
     def _is_repeated(self, run: PeriodRun) -> bool:
         """A rerun takes a run's place, and so does a later success of the same work."""

@@ -43,6 +43,7 @@ WHERE t.workflow = ?1 AND t.tick BETWEEN ?2 AND ?3 AND t.backfill = '' AND r.end
 UNION ALL SELECT 1 FROM data WHERE name = ?1 AND tick BETWEEN ?2 AND ?3 AND follows
 AND revision > (SELECT seen FROM follower WHERE schedule = ?4)
 """
+_GIVEN_UP = ("FAILED", "CANCELLED")
 _IS_REPLACED = "SELECT 1 FROM run WHERE id = ? AND reason GLOB 'cancelled by overlap:*'"
 
 
@@ -138,12 +139,15 @@ class TickHistory:
         )
 
     def is_dispensable(self, tick: int) -> bool:
-        """Returns True if the schedule itself has dropped a tick, and a later run does its work."""
+        """Returns True if a later run does the work of a tick that the schedule itself has dropped,
+        or of a poller's that has failed."""
         lacking = self.lacking(tick)
         sources = [each for each in self.sources if each.name in lacking]
         if self._use.needs_its_dates and any(self._use.is_date(x.ticks, tick) for x in sources):
             return False
         if runs := self.runs(tick):
+            if sources and self._use.needs_its_dates and runs[0].state in _GIVEN_UP:
+                return True  # It isn't a date, so no repair would run it.
             return self._db.one(_IS_REPLACED, (runs[0].id,)) is not None
         outcomes = (self.outcome(schedule, tick) for schedule in lacking)
         return all(each is not None and each[0] in ("skipped", "missed") for each in outcomes)
