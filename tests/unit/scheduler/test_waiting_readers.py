@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from grampus.ledger.date_states.awaited_dates import read_awaited_dates
 from grampus.scheduler.core.waiting_reasons.explain import explain
 from tests.support.worlds.datasets_site import change
-from tests.support.worlds.reading_site import NIGHTLY, TODAY, YESTERDAY, days, march, task
+from tests.support.worlds.reading_site import NIGHTLY, TODAY, YESTERDAY, days, task
 
 __all__ = ["days"]
 
@@ -102,9 +101,6 @@ def test_a_failed_day_holds_its_readers_until_somebody_makes_up_for_it(days, loa
         f" run {days.run('load', 12)}. To make up for it, run `grampus backfill start load --from"
         " 2026-03-12 --to 2026-03-12`, or add `--accept` to do without it: 2"
     )
-    assert [x[:2] for x in read_awaited_dates(site.queries(), run, site.now)] == [
-        ("load", march(12))
-    ]
     site.elect()
     days.broken = set()
     days.backfill("load", 12, 12)

@@ -26,11 +26,8 @@ from grampus.ledger.runs.dataset_rows import VersionKey, latest_key
 from grampus.ledger.runs.partition_rows import IN_VERSION, query_states, read_layers
 from grampus.ledger.runs.queries.dataset_writers import find_writing_workflows
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.waiting_runs import find_waiting_readers
 from grampus.ledger.runs.queries.windows import newest_version
 
-#: How many waiting tasks of one run are looked at.
-_MAX_READERS = 20
 _SELECTORS = """
 SELECT selectors FROM task_selectors WHERE run = ? AND (idx = ? OR idx >= ? AND idx < ?)
 """
@@ -63,13 +60,6 @@ class _Write(NamedTuple):
 _Authors = set[tuple[str, int | None]]
 #: Returns what the reader's own date names. Most readers never need that.
 _Uses = Callable[[], list[NamedUse]]
-
-
-def read_awaited_dates(queries: RunQueries, run: str, now: int) -> list[AwaitedDate]:
-    """Returns the dates for which the readers of a run, or of its sub-runs, are waiting."""
-    search = DateSearch(queries, now)
-    readers = find_waiting_readers(queries.database, run, _MAX_READERS)
-    return [date for reader in readers for date in search.of_waiting(*reader)]
 
 
 class DateSearch:

@@ -76,18 +76,6 @@ class Due(NamedTuple):
     failures: int = 0
 
 
-def read_due(
-    queries: RunQueries, schedule: str, now: int, first: int = -_NO_END, last: int = _NO_END
-) -> dict[int, Due]:
-    """Returns those of one schedule, by tick."""
-    found = DueDates(queries, now).of_schedule(schedule)
-    return {tick: due for tick, due in found.items() if first <= tick <= last}
-
-
-def read_due_of(queries: RunQueries, workflow: str, now: int) -> dict[Date, Due]:
-    return DueDates(queries, now).of_workflow(workflow)
-
-
 class DueDates:
     """Reads each schedule only once, so use it within one query."""
 
