@@ -21,7 +21,7 @@ _COLUMNS = (
 _DATES_COLUMNS = (
     ("open_date", "schedule"), ("no_data", "schedule"),
     ("partition_write", "workflow"), ("partition_write", "schedule"),
-    ("replaced_version", "schedule"),
+    ("replaced_version", "schedule"), ("tick_reader", "workflow"),
 )  # fmt: skip
 _WINDOW_COLUMNS = (("tick_window", "schedule"), ("run_coverage", "schedule"))
 
