@@ -10,12 +10,13 @@ from grampus.api.definitions.schedule_changes import describe_schedule_changes
 from grampus.api.routes.runs.starts import StartRequest, submission
 from grampus.domain.schedules.tick_rules import with_tick_rules
 from grampus.domain.tracking.metric_lines import StreamReader
-from grampus.domain.workflow import Param, Schedule, Shell, Task
+from grampus.domain.workflow import DatasetWrite, Param, Schedule, Shell, Task, Workflow
 from grampus.ledger.date_states.states import read_states
 from grampus.ledger.runs.queries.windows import find_window
 from grampus.ledger.runs.tick_uses import read_tick_use
 from grampus.ledger.tick_windows.dated import covered_by
 from grampus.ledger.tick_windows.earlier_ticks import judge_earlier_ticks, list_earlier_schedules
+from grampus.ledger.windows.commands import NoteTickRead
 from grampus.protocol import Report
 from grampus.scheduler.workers.reports import ReportWriter
 from grampus.sdk.context import Context
@@ -131,6 +132,32 @@ def test_a_condition_and_the_plan_say_what_publishing_again_changes(site):
     assert listed() == {"summary", "report"}
 
 
+@pytest.mark.parametrize(("zone", "collides"), [("", True), ("%z", False)])
+def test_a_condition_names_published_partitions_that_collide_when_the_clocks_go_back(
+    site, zone, collides
+):
+    hour = f"hour={{{{ tick.end | strftime('%Y-%m-%dT%H{zone}') }}}}"
+    writes = {"clicks": DatasetWrite("out", partitions=(hour,), replace=True)}
+    site.is_upgraded = False
+    hourly = cron("0 * * * *", overlap="queue", missed="all")
+    site.add("load", hourly, Task("load", Shell("load"), writes=writes))
+    condition = judge_earlier_ticks(site.queries(), "load")
+    assert (condition is not None) == collides
+    if collides:
+        assert "tasks.load.writes" in condition.cause
+        assert "add %z" in condition.remedy
+
+
+def test_a_workflow_that_has_read_its_tick_stays_dated_under_a_new_name(site):
+    site.deploy(Workflow("load", (PLAIN,), schedule=cron()))
+    site.until("11-20T18:00")
+    site.do(NoteTickRead(site.now, *next(iter(site.attempts)), has_window=True))
+    site.finish()
+    site.deploy(Workflow("fetch", (PLAIN,), schedule=cron(), renamed_from="load"))
+    use = read_tick_use(site.ledger.database, site.queries().graph, "fetch")
+    assert (use.is_dated, use.has_window) == (True, True)
+
+
 @pytest.mark.parametrize("field", ["tick", "tick_start", "run", "__repr__"])
 def test_a_task_that_reads_its_tick_from_the_context_makes_it_dated(
     site, field, monkeypatch, tmp_path
@@ -244,6 +271,20 @@ def test_a_failed_tick_holds_back_its_period_unless_only_the_newest_counts(site,
     site.nights("11-21T21:00")
     assert ("21 00:00" in site.ticks("summary")) == newest
     assert site.of("report")[0].state == ("SUCCEEDED" if newest else "RUNNING")
+
+
+@pytest.mark.parametrize(("failed", "is_date"), [("21 06:00", False), ("21 18:00", True)])
+def test_a_failed_tick_of_a_poller_only_holds_back_its_period_if_it_is_a_date(
+    site, failed, is_date
+):
+    site.add("load", cron(), DAY)
+    site.add("summary", per())
+    site.add("report", cron("0 1 22 * *"), *waiting("load", period="yesterday"))
+    site.failing = [("load", failed)]
+    site.nights("11-22T07:00")
+    assert (("load", failed) in site.states()) == is_date
+    assert ("21 00:00" not in site.ticks("summary")) == is_date
+    assert site.of("report")[0].state == ("RUNNING" if is_date else "SUCCEEDED")
 
 
 @pytest.mark.parametrize("task", [PLAIN, COVERED])

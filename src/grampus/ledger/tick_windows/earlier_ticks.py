@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 
 from grampus.domain.flow.used_ticks import use_in_definition
 from grampus.domain.health.condition import Condition
@@ -10,6 +11,7 @@ from grampus.domain.schedules.schedule import is_planned
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.schedules.tick_rules import missed_of, overlap_of, with_tick_rules
 from grampus.domain.schedules.tick_use import combine
+from grampus.domain.validation.clock_changes import check_repeated_hours
 from grampus.domain.workflow import Schedule, Wait, Workflow
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
@@ -32,10 +34,17 @@ def list_earlier_schedules(queries: RunQueries, among: list[str] | None) -> list
 def judge_earlier_ticks(queries: RunQueries, name: str) -> Condition | None:
     if (old := newest_version(queries, name)) is None:
         return None
-    if not (changes := describe_new_rules(queries, old, with_tick_rules(old))):
+    changes = describe_new_rules(queries, old, with_tick_rules(old))
+    collision = next(check_repeated_hours(old, partial(newest_version, queries)), None)
+    if not (changes or collision):
         return None
     cause = f"{name} was published under the earlier rules for ticks, and keeps them"
-    remedy = f"publish it again. Then {'; '.join(changes)}"
+    remedy = "publish it again"
+    if changes:
+        remedy += f". Then {'; '.join(changes)}"
+    if collision:
+        cause += f". Also, {collision.field} can lose an hour of data"
+        remedy += f". Change {collision.field} first: {collision.message}"
     return Condition("earlier_data_rules", name, cause, remedy, "warning")
 
 
