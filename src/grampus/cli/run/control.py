@@ -185,8 +185,8 @@ def retry(
 
     Tasks that succeeded keep their results. The run keeps its version of the workflow, so add
     --latest after you have deployed a fix. If you have also changed a task that succeeded, choose
-    between --from and --keep-results. If a later run has succeeded for the same date or
-    `overlap_by` group, you get a warning, because the retry may replace its data.
+    between --from and --keep-results. The retry is refused if a later run has succeeded for the
+    same date. For the same `overlap_by` group, you get a warning instead.
 
     Exit codes with --wait: 0 the run succeeded, 1 failed, 5 was cancelled; 130 after Ctrl-C or
     --timeout (the run continues).

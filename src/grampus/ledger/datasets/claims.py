@@ -28,7 +28,7 @@ _OWN = "run = ? AND idx = ?"
 _SHARING = f"{OVERLAPPING} WHERE (other.run, other.idx) != (?1, ?2)"
 #: The calls of one task go in order, so only the first of them matters.
 _NEXT_IN_LINE = f"""
-SELECT other.run, min(other.idx) {_SHARING} AND other.state != 'held' 
+SELECT other.run, min(other.idx) {_SHARING} AND other.state != 'held'
 GROUP BY other.name, other.part, other.run,
  iif(other.idx < {FIRST_ELEMENT}, -other.idx, other.idx / {FIRST_ELEMENT})
 """
