@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
 
-from grampus.domain.datasets.emptying import describe_emptied
 from grampus.datasets.named_folders import all_at, is_folder, name_some, split_folder
 from grampus.datasets.partition_layout import Layout, Writer, list_tree, plan_layout
+from grampus.domain.datasets.emptying import describe_emptied
 from grampus.domain.datasets.missing_partitions import describe_lack, describe_unmatched
 from grampus.domain.datasets.options import DatasetUse
 from grampus.domain.datasets.partition_names import (
