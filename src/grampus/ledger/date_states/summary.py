@@ -27,8 +27,11 @@ class ShownDate(NamedTuple):
 
 def current_states(queries: RunQueries) -> DateStates:
     """Returns the states as of the newest change in the ledger."""
-    declarations = _declarations.setdefault(queries, Declarations())
-    return read_states(queries, queries.newest_time() or 0, declarations)
+    return read_states(queries, queries.newest_time() or 0, declarations_of(queries))
+
+
+def declarations_of(queries: RunQueries) -> Declarations:
+    return _declarations.setdefault(queries, Declarations())
 
 
 def count_states(states: DateStates) -> dict[str, Counter[State]]:
