@@ -6,7 +6,7 @@ from collections import Counter
 from typing import Any
 
 from grampus.api.reruns.dependents import followers_without_run
-from grampus.api.responses import local_text
+from grampus.api.responses import local_text, run_answer
 from grampus.api.schemas.runs.backfills import RepairDate
 from grampus.domain.access.visible import Visible
 from grampus.domain.schedules.outdated import Date
@@ -38,7 +38,7 @@ def read_progress(
         for date, each in repair.dates.items():
             cause = each.reason if sees_all else _OTHER
             if each.state == FAILED and (run := each.run and queries.run(each.run)):
-                cause = run.reason
+                cause = run_answer(run).reason
             lines[date] = ("RUNNING" if each.state == OPEN else each.state, each.run, cause)
         fields: dict[str, Any] = {}
         if view.ended is None:
@@ -84,6 +84,8 @@ def _why_idle(
 
 def count_left_behind(queries: RunQueries, view: BackfillView, visible: Visible) -> dict[str, int]:
     """Returns for how many of a backfill's newest successes each follower has no run."""
+    if view.dependents:
+        return {}  # Its repair lists them, and says why they couldn't run.
     sql = (
         "SELECT tick FROM backfill_tick WHERE backfill = ? AND state = ? ORDER BY tick DESC LIMIT ?"
     )
