@@ -79,8 +79,7 @@ class Layout:
         warnings = []
         if self.emptied:
             warnings.append(
-                f"it wrote no data to {_name_some(self.emptied)} of the dataset {dataset}, which"
-                " is now empty"
+                f"it wrote no data to {_name_some(self.emptied)} of the dataset {dataset}"
             )
         if self.dropped:
             warnings.append(
