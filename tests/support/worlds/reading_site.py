@@ -83,11 +83,13 @@ class Days:
         for use in uses:
             listed = None if use.replaces else given[use.key].partitions
             found = listed and decode_partitions(listed.data or assigned.new_blobs[listed.hash])
-            amount += sum(int(site.text_of(each)) for each in found or ())
+            amount += sum(int(site.text_of(each) or 0) for each in found or ())
         for use in (use for use in uses if use.is_write):
             own = f"day=2026-03-{self._date(key)[1]:02}"
             names = [own if each == "*" else each for each in given[use.key].selectors]
-            text = None if self._date(key) in self.without_rows else str(amount)
+            # Like a worker, it replaces a partition that it names with one that has no files.
+            nothing = "" if use.replaces else None
+            text = nothing if self._date(key) in self.without_rows else str(amount)
             return site.succeed(key, dict.fromkeys(names, text), use.dataset)
         return site.succeed(key)
 
@@ -102,7 +104,7 @@ class Days:
 
     def table(self, dataset):
         found = self.site.table(dataset=dataset)
-        return {int(name[12:14]): int(text) for name, text in found.items()}
+        return {int(name[12:14]): int(text) for name, text in found.items() if text}
 
     def run(self, workflow, day):
         sql = "SELECT id FROM run WHERE workflow = ? AND tick BETWEEN ? AND ? ORDER BY seq DESC"

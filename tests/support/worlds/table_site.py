@@ -63,7 +63,7 @@ class TableSite(Site):
             if text is not None:
                 self.texts[blob(text)] = text
                 fingerprint = bytes.fromhex(blob(text.partition("~")[0]))
-                partition = Partition(name, blob(text), len(text), 1, fingerprint)
+                partition = Partition(name, blob(text), len(text), int(bool(text)), fingerprint)
             changes.append(PartitionChange(name, partition))
         for piece in in_pieces(changes):
             self.propose(StagePartitions(self.now, dataset, key, piece))

@@ -62,9 +62,10 @@ def test_a_reader_with_other_data_or_with_allow_missing_runs_without_the_empty_d
     assert days.table("total") == {11: 10, 12: 10, 13: 20}
 
 
-def test_a_day_that_is_emptied_takes_away_what_its_readers_wrote(days):
+@pytest.mark.parametrize("replace", [False, True])
+def test_a_day_that_is_emptied_takes_away_what_its_readers_wrote(days, replace):
     load = task("sales")
-    load["writes"][SALES]["allow_empty"] = True
+    load["writes"][SALES] |= {"allow_empty": True, "replace": replace}
     days.add("load", load)
     days.add("report", {"step": task("report", [SALES]), "then": task("more", after=["step"])})
     days.until(12)
@@ -73,6 +74,8 @@ def test_a_day_that_is_emptied_takes_away_what_its_readers_wrote(days):
     days.start("report", 11)
     assert days.step("report", 11).startswith("SKIPPED there is no data")
     assert days.table("report") == days.table("more") == {12: 10}
+    days.site.put_some({"day=2026-03-11": "7"})
+    assert days.site.outdated() == [("report", march(11))]
 
 
 def test_a_table_can_begin_with_a_day_without_data(days):

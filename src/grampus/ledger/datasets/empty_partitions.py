@@ -18,7 +18,7 @@ from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.scalars.duration import UNITS
 from grampus.ledger.datasets.date_names import read_date_names
 from grampus.ledger.datasets.partition_reads import PartitionRead, Reader
-from grampus.ledger.runs.partition_rows import read_content_ids
+from grampus.ledger.runs.partition_rows import read_content_ids, with_files
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.story import listed
 
@@ -49,8 +49,9 @@ def judge_lack(queries: RunQueries, reader: Reader) -> Lack:
         present = read_content_ids(queries.database, read.key, read.selectors)
         if not present and (why := _describe_restart(queries, reader, read)):
             return Lack("fail", why)
-        may_skip = may_skip and not present
-        if read.use.allows_missing or not (absent := select(read.selectors, present)[1]):
+        filled = with_files(queries.database, present)
+        may_skip = may_skip and not filled
+        if read.use.allows_missing or not (absent := select(read.selectors, filled)[1]):
             continue
         if found := _find_empty(queries, reader, read, absent):
             empty[empty_key(read.use.key)] = found

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from operator import itemgetter
 from typing import Any, NamedTuple
 
@@ -112,6 +112,16 @@ def read_content_ids(
     db: Database, key: VersionKey, selectors: Sequence[str] = ()
 ) -> dict[str, int]:
     return {name: content for name, content, _, _ in _read_present(db, key, selectors)}
+
+
+def with_files(db: Database, contents: Mapping[str, int]) -> list[str]:
+    """Leaves out the partitions that a writer has replaced with nothing."""
+    sql = (
+        "SELECT id FROM partition_content"
+        " WHERE id IN (SELECT value FROM json_each(?)) AND files = 0"
+    )
+    empty = {id for (id,) in db.query(sql, (as_json([*contents.values()]),))} if contents else ()
+    return [name for name, id in contents.items() if id not in empty]
 
 
 def read_partitions(

@@ -23,7 +23,7 @@ from grampus.ledger.runs.dataset_flow.ordering import read_ordering
 from grampus.ledger.runs.dataset_flow.writes import read_date
 from grampus.ledger.runs.dataset_rows import latest_key, read_selectors
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.partition_rows import read_content_ids
+from grampus.ledger.runs.partition_rows import read_content_ids, with_files
 from grampus.storage.sqlite import Database
 
 _FORGET = "DELETE FROM no_data WHERE name = ? AND schedule = ? AND tick = ? AND writer = ?"
@@ -72,7 +72,7 @@ def _has_left_empty(db: Database, writer: Level, name: str) -> bool:
         return False
     selectors = read_selectors(db, run, index, name)
     present = read_content_ids(db, latest_key(db, name, line_of(db, run)), selectors)
-    return bool(select(selectors, present)[1])
+    return bool(select(selectors, with_files(db, present))[1])
 
 
 def _may_write(graph: Graph, index: int, state: TaskState) -> bool:
@@ -96,7 +96,8 @@ def link_skipped_reader(tx: RunTransaction, run: str, graph: Graph, index: int) 
     if some has arrived since the leader looked."""
     db, reader = tx.db, Level(run, index, graph, 0)
     keys = [latest_key(db, name, line_of(db, run)) for name in sorted(graph.task(index).reads)]
-    if any(read_content_ids(db, key, read_named(db, reader, key.name)) for key in keys):
+    present = (read_content_ids(db, key, read_named(db, reader, key.name)) for key in keys)
+    if any(with_files(db, each) for each in present):
         return False
     for key in keys:
         link_named_partitions(tx, run, index, key)
