@@ -57,7 +57,7 @@ def test_a_backfill_with_dependents_leaves_it_to_its_repair_to_say_what_has_fail
 
 def test_dependents_include_a_later_date_that_gave_up_waiting(leader):
     leader.publish(LOAD, WAITS)
-    leader.nights(3, failing={"load 2"})
+    leader.nights(4, failing={"load 2"})
     leader.start(ALL | march(2, 2))
     assert leader.work() == ["load 2", "report 3"]
     assert leader.unfinished() == {"report 1": "failed"}  # It waits for February 28.
