@@ -166,7 +166,10 @@ const MARKS: Record<string, string> = {
   waiting: "QUEUED",
 }
 
-function Row({ tick, state }: { tick: Tick; state: string | undefined }) {
+function Row({ tick, state: ofRun }: { tick: Tick; state: string | undefined }) {
+  // Its run may have succeeded, although the date isn't done.
+  const isBehind = tick.state === "outdated" || tick.state === "waiting"
+  const state = isBehind ? tick.state?.toUpperCase() : ofRun
   const one = tick.event === null ? "" : `event ${tick.event}`
   const which = tick.count > 1 ? count(tick.count, one ? "event" : "run date") : one
   return (
@@ -187,6 +190,7 @@ function Row({ tick, state }: { tick: Tick; state: string | undefined }) {
         ) : (
           tick.reason
         )}
+        {tick.run && isBehind && ` ${tick.why}`}
         {which && <span className="quiet"> ({which})</span>}
       </span>
     </div>

@@ -39,7 +39,9 @@ from grampus.api.schemas.workflows.schedules import (
 )
 from grampus.domain.schedules.schedule import next_tick
 from grampus.domain.schedules.schedule_names import no_schedule, workflow_of
+from grampus.domain.schedules.tick_rules import missed_of, overlap_of
 from grampus.domain.schedules.words import describe_schedule
+from grampus.domain.workflow import Schedule
 from grampus.errors import InvalidInput, NotFound, Problem
 from grampus.ledger.assets.queries import explain_wait, with_asset_runs
 from grampus.ledger.date_states.summary import ShownDate, count_outdated
@@ -80,13 +82,22 @@ def _find_next(view: ScheduleView) -> int | None:
     return next_tick(view.schedule, max(end, view.next_tick or end) - 1)
 
 
+def _as_shown(view: ScheduleView) -> Schedule:
+    """Fills in the defaults that a client can't know, because they depend on the tasks."""
+    schedule = msgspec.structs.replace(view.schedule, tick_rules=False)
+    if view.dates is None:
+        return schedule
+    overlap, missed = overlap_of(schedule, is_date=True), missed_of(schedule, is_date=True)
+    return msgspec.structs.replace(schedule, overlap=overlap, missed=missed)
+
+
 def schedule_answer(view: ScheduleView, held: str, outdated: int = 0) -> ScheduleAnswer:
     tick = _find_next(view)
     return ScheduleAnswer.of(
         view,
         name=view.workflow,
         workflow=workflow_of(view.workflow),
-        schedule=msgspec.to_builtins(msgspec.structs.replace(view.schedule, tick_rules=False)),
+        schedule=msgspec.to_builtins(_as_shown(view)),
         description=describe_schedule(view.schedule),
         tz=view.schedule.tz,
         next=time_text(tick),

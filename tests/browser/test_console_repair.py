@@ -1,0 +1,78 @@
+"""Unfinished dates in the console, their repair, and a retry after the code has changed."""
+
+from playwright.sync_api import expect
+
+EXAMPLE_RUNS = False
+SALES = """
+workflow: sales
+schedule: {cron: '0 2 * * *', end: '2026-03-31'}
+tasks:
+  load:
+    shell: mkdir t/day={{ tick.date }} && seq {{ params.rows }} > t/day={{ tick.date }}/rows
+    writes: {"sales/day={{ tick.date }}": {folder: t, replace: true}}
+params: {rows: "1"}
+"""
+TOTAL = """
+workflow: total
+schedule: {cron: '0 3 * * *', end: '2026-03-31'}
+tasks:
+  add:
+    shell: |
+      mkdir t/day={{ tick.date }}
+      cat before/*/rows new/*/rows 2>/dev/null | tee t/day={{ tick.date }}/rows
+    reads:
+      "sales/day={{ tick.date }}": new
+      "total/day={{ tick.yesterday }}": {folder: before, allow_missing: true}
+    writes: {"total/day={{ tick.date }}": {folder: t, replace: true}}
+"""
+REPORT = """
+workflow: report
+tasks:
+  count: {shell: echo old}
+  send: {shell: 'false', after: count}
+"""
+
+
+def publish(client, file, text):
+    file.write_text(text)
+    client.apply(file)
+
+
+def test_one_repair_carries_a_correction_through_a_running_total(site, tabs, tmp_path):
+    with site.client() as client:
+        for name, text in ("sales", SALES), ("total", TOTAL):
+            publish(client, tmp_path / f"{name}.yaml", text)
+            for day in 1, 2, 3:
+                client.start(name, tick=f"2026-03-0{day}", wait=True)
+        client.start("sales", {"rows": "2"}, tick="2026-03-01", wait=True)
+
+        page = tabs.open("/workflows/total?show=schedule")
+        rows = page.locator(".schedule-tab-row")
+        expect(rows).to_contain_text(["waiting", "waiting", "outdated"])
+        expect(page.get_by_text("All missed dates are caught up")).to_be_visible()
+        expect(rows.last).to_contain_text("sales/day=2026-03-01")
+
+        page.get_by_role("link", name="Calendar").click()
+        page.get_by_role("button", name="Bring up to date").click()
+        expect(page.get_by_role("dialog")).to_contain_text("up to 2 of total")
+        page.get_by_role("button", name="Run 1 date").click()
+        expect(page.get_by_role("main")).to_contain_text("3/3")
+        assert client.dates().unfinished == []
+        newest = next(client.runs("total", limit=1))
+        log = "".join(each.text for each in client.logs(newest.id, "add"))
+        assert log.split() == ["1", "2", "1", "1"]
+
+
+def test_a_retry_asks_before_it_keeps_the_result_of_changed_code(site, tabs, tmp_path):
+    with site.client() as client:
+        publish(client, tmp_path / "report.yaml", REPORT)
+        run = client.start("report", wait=True)
+        publish(client, tmp_path / "report.yaml", REPORT.replace("old", "new"))
+    page = tabs.open(f"/runs/{run.id}")
+    page.get_by_role("button", name="Retry").first.click()
+    dialog = page.get_by_role("dialog")
+    keep, start = dialog.get_by_label("Keep the results"), dialog.get_by_role("button").last
+    expect(keep).to_be_visible()
+    expect(start).to_be_disabled()
+    keep.check()
+    expect(start).to_be_enabled()
