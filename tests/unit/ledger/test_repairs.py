@@ -352,6 +352,18 @@ def test_a_backfill_below_the_latest_date_repairs_it_once(leader, monkeypatch, r
     assert ran.count("load 1") == 1
 
 
+def test_an_automatic_repair_shows_the_range_that_it_has_reached(leader):
+    wait = (
+        "ready: {wait: {after: load, tick: previous, allow_missing: true}}, fetch: {after: ready,"
+    )
+    leader.publish(LOAD.replace("fetch: {", wait + " ") + "repair: auto")
+    leader.nights(4)
+    leader.site.ask("POST", "/runs", {"workflow": "load", "tick": "2026-03-01"})
+    leader.work()
+    shown = leader.show("last")
+    assert (shown["first"][:10], shown["last"][:10]) == ("2026-03-02", "2026-03-04")
+
+
 def test_an_automatic_repair_leaves_a_place_for_the_schedule(leader):
     leader.publish(LOAD)
     leader.nights(4, failing={f"load {day}" for day in range(1, 5)})

@@ -13,6 +13,8 @@ from grampus.storage.sqlite import Database
 
 #: Sets the number of all dates: those that have an outcome or a run, and `?2` more.
 _COUNT = "UPDATE backfill SET ticks = open + succeeded + failed + cancelled + ?2 WHERE id = ?1"
+#: A repair finds further dates while it runs.
+_WIDEN = "UPDATE backfill SET first = min(first, ?2), last = max(last, ?2) WHERE id = ?1"
 _DECODER = msgspec.json.Decoder(Scope)
 
 
@@ -52,6 +54,7 @@ def put_date(db: Database, id: str, date: Date, new: RepairedDate) -> None:
         "INSERT OR REPLACE INTO repair_date VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)",
         (id, *date, *new._replace(runs=runs + new.runs)),
     )
+    db.execute(_WIDEN, (id, date[1]))
     count_change(db, id, before, new.state)
 
 
