@@ -78,7 +78,7 @@ COMMAND_SECTIONS = {
         "Recover": "declare-lost",
     },
     "schedule": {
-        "Inspect": "list next ticks",
+        "Inspect": "list next ticks dates",
         "Control": "pause resume replay discard",
         "Recover": "trust-clock",
     },
