@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import random
+import threading
+import time
 from pathlib import Path
 
 import apsw
@@ -28,6 +30,7 @@ from grampus.storage.sqlite import Database, StorageFailed
 from grampus.storage.wal import segment
 from grampus.storage.wal.log import DurableLog
 from grampus.storage.wal.record import LogCorrupt
+from tests.support.waiting import PATIENCE
 
 COMMANDS = 18
 PARAMS = b'{"text": "%s"}' % (b"x" * 150)
@@ -198,3 +201,26 @@ def test_a_ledger_that_cannot_be_written_stops_the_log_and_goes_on_after(
         assert reopened(at) == (COMMANDS, wanted[-1])
     assert len(told) > 5
     assert all("start" in text or "access" in text for text in told), told
+
+
+def test_no_part_of_a_checkpoint_outlives_a_log_that_has_failed(tmp_path, monkeypatch):
+    """It would still use the ledger's file while its owner closes or replaces that."""
+    has_failed, writers = threading.Event(), []
+    apply = Ledger.apply
+
+    def slow_part(path):
+        writers.append(threading.current_thread())
+        assert has_failed.wait(PATIENCE)
+        time.sleep(0.2)
+
+    def apply_until_a_part_runs(self, *arguments):
+        if any(each.name == "grampus-checkpoint" for each in threading.enumerate()):
+            has_failed.set()
+            raise StorageFailed("the disk is full")
+        return apply(self, *arguments)
+
+    monkeypatch.setattr(Database, "checkpoint_partly", staticmethod(slow_part))
+    monkeypatch.setattr(Ledger, "apply", apply_until_a_part_runs)
+    with pytest.raises((StorageFailed, Stopped, OutcomeUnknown)):
+        asyncio.run(feed(tmp_path, [0], [0]))
+    assert [each.is_alive() for each in writers] == [False]

@@ -151,6 +151,10 @@ class LogWriter:
             failure = error
             if durable_log is not None:
                 durable_log.abandon()
+            if self._background_checkpoint is not None:
+                # The owner is about to close the ledger. The first failure is the one to report.
+                with suppress(Exception):
+                    self._background_checkpoint.join()
         # If the event loop is closed, there is no owner left to notify.
         with suppress(RuntimeError):
             self._loop.call_soon_threadsafe(self._on_thread_end, failure, current)
