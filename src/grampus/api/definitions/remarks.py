@@ -24,7 +24,9 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.queries.rollbacks import explain_unchanged
 
 
-async def remarks_on(backend: Backend, workflow: Workflow, created: bool, visible: Visible) -> str:
+async def remarks_on(
+    backend: Backend, workflow: Workflow, created: bool, visible: Visible, now: int
+) -> str:
     """Returns one line for each thing that the definition needs and that does not exist yet."""
     notes = [
         await describe_secrets(backend, workflow, created, visible),
@@ -32,7 +34,6 @@ async def remarks_on(backend: Backend, workflow: Workflow, created: bool, visibl
         await describe_started(backend, workflow),
     ]
     if created:
-        now = backend.clock.now()
         notes += await backend.reads.query(describe_schedule_changes, workflow, now)
         notes += await backend.reads.query(describe_dates, workflow, visible)
         if team := await backend.reads.query(read_new_team, workflow.name):
@@ -51,7 +52,6 @@ async def remarks_on(backend: Backend, workflow: Workflow, created: bool, visibl
         workers = await backend.reads.query(RunQueries.workers)
         notes += describe_groups(tasks, {each.group for each in workers if each.state == "LIVE"})
     if any(isinstance(task.action, Wait) for task in workflow.tasks):
-        now = backend.clock.now()
         notes += await backend.reads.query(describe_partial_waits, workflow, visible, now)
     notes += await describe_resources(backend, workflow)
     notes += await describe_datasets(backend, workflow)

@@ -52,6 +52,7 @@ class Plan:
         self._source = source
         self._dry_run = dry_run
         self._code = CodeComparison(backend)
+        self._now = backend.clock.now()  # In a work process, each reading is a call to the server.
 
     async def describe(self, workflow: Workflow, file: str, result: Published) -> DeploymentChange:
         backend, name, notes = self._backend, workflow.name, list(result.changes)
@@ -61,14 +62,14 @@ class Plan:
         elif result.created:
             found = await self._compare(workflow, result.before)
             if self._dry_run:  # Otherwise they are among the remarks.
-                asked = workflow, backend.clock.now(), result.before
+                asked = workflow, self._now, result.before
                 notes += await backend.reads.query(describe_schedule_changes, *asked)
             if found.get("definition") == "":
                 notes.append(await self._describe_unseen(workflow, result.before))
             notes += await self._replaced(name, result.before)
         # Remarks about workflows that don't exist yet would be wrong before they are published.
         if not self._dry_run and (result.created or workflow.service is not None):
-            remarks = await remarks_on(backend, workflow, result.created, self._visible)
+            remarks = await remarks_on(backend, workflow, result.created, self._visible, self._now)
             notes += (line for line in remarks.splitlines() if line not in result.changes)
         return DeploymentChange(
             kind="workflow" if workflow.service is None else "service", name=name, file=file,

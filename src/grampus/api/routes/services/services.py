@@ -198,7 +198,7 @@ async def apply_service(
     what = f"{workflow.name} is a service"
     answer = await propose_newer(backend, command, lambda known: what)
     version, created = msgspec.convert(answer, tuple[int, bool])
-    note = await remarks_on(backend, workflow, created, uploads.rights.visible)
+    note = await remarks_on(backend, workflow, created, uploads.rights.visible, command.at)
     return ServiceApplied(name=workflow.name, version=version, created=created, note=note)
 
 

@@ -146,14 +146,13 @@ async def _publish(uploads: Uploads, author: str, request: Request, data: bytes)
             items.append((workflows[index], *answer))
     if problems.found:
         return problems.answer(request)
-    visible = uploads.rights.visible
-    applied = [
-        WorkflowApplied(
-            name=workflow.name, version=version, created=created,
-            note="" if batch.dry_run else await remarks_on(backend, workflow, created, visible),
+    visible, now = uploads.rights.visible, backend.clock.now()
+    applied = []
+    for workflow, version, created in items:
+        note = "" if batch.dry_run else await remarks_on(backend, workflow, created, visible, now)
+        applied.append(
+            WorkflowApplied(name=workflow.name, version=version, created=created, note=note)
         )
-        for workflow, version, created in items
-    ]  # fmt: skip
     return respond(WorkflowBatchApplied(items=applied))
 
 

@@ -73,7 +73,7 @@ async def roll_back(
     deployment = f"the next deployment of {source}" if source else "applying its file again"
     notes = [
         f"{deployment} replaces this version: to keep it, revert the change in your files too",
-        await remarks_on(backend, workflow, False, rights.visible),
+        await remarks_on(backend, workflow, False, rights.visible, at),
         await backend.reads.query(describe_package_changes, name, view.version),
     ]
     return WorkflowRollbackAnswer(

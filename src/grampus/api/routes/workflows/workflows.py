@@ -95,7 +95,7 @@ async def apply_workflow(
     )
     answer = await propose_newer(backend, command, partial(describe_new_features, workflow))
     version, created = msgspec.convert(answer, tuple[int, bool])
-    note = await remarks_on(backend, workflow, created, uploads.rights.visible)
+    note = await remarks_on(backend, workflow, created, uploads.rights.visible, command.at)
     return WorkflowApplied(name=workflow.name, version=version, created=created, note=note)
 
 
