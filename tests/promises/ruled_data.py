@@ -73,4 +73,7 @@ def check_ruled_data(client, ground):
     (dredge,) = [each for each in client.schedules() if each.workflow == "dredge"]
     assert (dredge.paused, dredge.paused_until) == (True, END_OF_PAUSE)
     deployed = client.deploy(write_files(ground.folder / "harbour", PROJECT))
+    # Their schedules get the defaults for dates.
+    assert len([each for each in deployed.items if each.change != "same"]) == 3
+    deployed = client.deploy(write_files(ground.folder / "harbour", PROJECT))
     assert {each.change for each in deployed.items} == {"same"}
