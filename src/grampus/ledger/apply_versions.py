@@ -9,3 +9,4 @@ SHARE_VERSION = 15  # Keys belong to teams, and each user has a share of the key
 PRIVATE_LINEAGE_VERSION = 15  # Lineage remembers that a run was private.
 FIVE_RULES_VERSION = 15  # Every workflow follows the five rules of data.
 DATES_VERSION = 15  # After any history, one repair makes every date right.
+GUARD_VERSION = 15  # What is known to give a wrong result or to lose data fails.

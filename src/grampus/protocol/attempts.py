@@ -175,6 +175,9 @@ class Invocation(Struct, frozen=True, array_like=True):
     worker_paths: tuple[str, ...] = ()
     #: Whether its workflow has the rules of `format: 3`.
     is_format_3: bool = False
+    #: It fails where it would give a wrong result or lose data. Versions that were published before
+    #: the upgrade only warn.
+    is_guarded: bool = False
 
     @property
     def dated_bundle(self) -> str | None:

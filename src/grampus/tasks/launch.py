@@ -85,6 +85,8 @@ class InvocationFields(Protocol):
     @property
     def files_are_read(self) -> bool: ...
     @property
+    def is_guarded(self) -> bool: ...
+    @property
     def later_uses(self) -> bytes: ...
     @property
     def inputs(self) -> dict[str, Value]: ...
@@ -454,6 +456,7 @@ def _with_runner(
         passes_exception=invocation.passes_exception,
         files_are_read=invocation.files_are_read,
         later_uses=invocation.later_uses,
+        is_guarded=invocation.is_guarded,
         scratch=scratch,
         source=source or "",
         blobs=os.path.dirname(os.path.dirname(blob_path("0" * 64))) if has_pickles else "",

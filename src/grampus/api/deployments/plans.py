@@ -17,11 +17,11 @@ from grampus.api.deployments.differences import (
 from grampus.api.schemas.workflows.deployments import DeploymentChange
 from grampus.domain.access.visible import Visible
 from grampus.domain.definition.file_changes import differs_beyond_files
-from grampus.domain.schedules.tick_rules import with_tick_rules
 from grampus.domain.workflow import Workflow
-from grampus.ledger.datasets.earlier_workflows import has_earlier_writers
+from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.deployments.commands import RENAMED_TO, Changed, Published
 from grampus.ledger.deployments.queries import read_origin
+from grampus.ledger.runs.earlier_versions import is_earlier_version
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -40,9 +40,9 @@ def spend_on_plan(queries: RunQueries, names: list[str]) -> None:
 
 
 def _is_from_earlier_release(queries: RunQueries, name: str, version: int) -> bool:
-    if (old := queries.graph(name, version)) is None:
+    if not queries.has_version(GUARD_VERSION):
         return False
-    return with_tick_rules(old.workflow) != old.workflow or has_earlier_writers(queries, old)
+    return is_earlier_version(queries.database, name, version)
 
 
 class Plan:

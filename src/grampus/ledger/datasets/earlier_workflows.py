@@ -16,8 +16,9 @@ from grampus.domain.validation.earlier_definitions import find_new_waits, implie
 from grampus.domain.workflow import Workflow
 from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.dataset_flow.earlier_rules import knows_earlier_rules
-from grampus.ledger.runs.dataset_flow.earlier_writers import find_built_on, is_earlier_writer
+from grampus.ledger.runs.dataset_flow.earlier_writers import find_built_on
 from grampus.ledger.runs.dataset_rows import latest_key
+from grampus.ledger.runs.earlier_versions import is_earlier_version
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import read_definition
 from grampus.ledger.runs.partition_rows import as_json
@@ -39,7 +40,7 @@ WHERE NOT w.deleted AND (?1 IS NULL OR w.name IN (SELECT value FROM json_each(?1
 AND (instr(v.content, CAST('"reads":' AS BLOB))
     OR instr(v.content, CAST('"writes":' AS BLOB)) OR instr(v.content, CAST(?2 AS BLOB)))
 AND (CAST(v.content AS TEXT) ->> 'data_rules' IS NULL
-    OR w.version <= (SELECT version FROM earlier_writer WHERE name = w.name)) ORDER BY w.name
+    OR w.version <= (SELECT version FROM earlier_version WHERE name = w.name)) ORDER BY w.name
 """
 
 
@@ -73,7 +74,7 @@ def join_conditions(first: Condition | None, second: Condition | None) -> Condit
 def has_earlier_writers(queries: RunQueries, graph: Graph) -> bool:
     if not (queries.has_version(DATES_VERSION) and any(task.writes for task in graph.tasks)):
         return False
-    return is_earlier_writer(queries.database, graph.workflow.name, graph.version)
+    return is_earlier_version(queries.database, graph.workflow.name, graph.version)
 
 
 def describe_lost_options(queries: RunQueries, old: Graph, new: Workflow) -> list[str]:

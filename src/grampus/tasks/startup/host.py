@@ -52,6 +52,13 @@ class Host:
         """Adds a warning to the run."""
         warn(text)
 
+    def refuse(self, text: str) -> None:
+        """Fails the attempt, because it would give a wrong result or lose data. A version that was
+        published before the upgrade goes on with a warning."""
+        if self.spec.is_guarded:
+            raise TaskFailure(text)
+        self.warn(text)
+
     def record_inputs(self, scope: Mapping[str, Any]) -> None:
         """Records what the templates become. Only the attempts of a cluster do."""
 

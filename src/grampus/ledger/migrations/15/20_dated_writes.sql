@@ -19,10 +19,3 @@ CREATE TABLE replaced_version (
     via TEXT NOT NULL,
     PRIMARY KEY (name, line, version)
 ) STRICT, WITHOUT ROWID;
-
--- The workflows that wrote datasets before the upgrade. Up to `version`, their writers of partitions
--- count as having `@latest` unless they all replace, and all their writers have `allow_empty`.
-CREATE TABLE earlier_writer (name TEXT PRIMARY KEY, version INTEGER NOT NULL) STRICT, WITHOUT ROWID;
-INSERT INTO earlier_writer
-SELECT name, max(version) FROM workflow_version WHERE instr(content, CAST('"writes":' AS BLOB))
-GROUP BY name;

@@ -1,21 +1,14 @@
-"""Gives the writers that were published before DATES_VERSION the options that keep their meaning.
-
-A stored version never changes, so the table `earlier_writer` has them instead of the definition.
-"""
+"""Gives the writers from before the upgrade the options that keep their meaning."""
 
 from __future__ import annotations
 
 from grampus.domain.datasets.options import uses_of, write_in_full
 from grampus.domain.workflow import Workflow
 from grampus.ledger.runs.dataset_rows import latest_key
+from grampus.ledger.runs.earlier_versions import is_earlier_version
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import read_shape
 from grampus.storage.sqlite import Database
-
-
-def is_earlier_writer(db: Database, workflow: str, version: int) -> bool:
-    sql = "SELECT 1 FROM earlier_writer WHERE name = ? AND version >= ?"
-    return db.one(sql, (workflow, version)) is not None
 
 
 def find_built_on(db: Database, workflow: Workflow) -> list[str]:
@@ -29,10 +22,10 @@ def writes_latest(db: Database, graph: Graph, index: int, name: str) -> bool:
     """The other writers of that dataset count too, because one may build on what they replace."""
     if name in graph.written_as_latest(index):
         return True
-    is_earlier = is_earlier_writer(db, graph.workflow.name, graph.version)
+    is_earlier = is_earlier_version(db, graph.workflow.name, graph.version)
     return is_earlier and name in find_built_on(db, graph.workflow)
 
 
 def allows_empty(db: Database, graph: Graph, index: int, name: str) -> bool:
     is_allowed = write_in_full(graph.task(index).writes[name]).allow_empty
-    return is_allowed or is_earlier_writer(db, graph.workflow.name, graph.version)
+    return is_allowed or is_earlier_version(db, graph.workflow.name, graph.version)

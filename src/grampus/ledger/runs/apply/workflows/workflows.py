@@ -17,7 +17,7 @@ from grampus.ledger.runs.commands import (
     Refusal,
     unpack_definition,
 )
-from grampus.ledger.runs.dataset_flow.earlier_writers import is_earlier_writer
+from grampus.ledger.runs.earlier_versions import is_earlier_version
 from grampus.ledger.runs.events import WorkflowApplied, WorkflowDeleted, WorkflowPaused
 from grampus.ledger.runs.file_dates import date_version
 from grampus.ledger.runs.former_names import present_name
@@ -63,7 +63,7 @@ def apply_workflow(
             (command.name, version),
         )
         # Publishing it again is what ends the options that the upgrade has given it.
-        is_earlier = tx.version >= DATES_VERSION and is_earlier_writer(db, command.name, version)
+        is_earlier = tx.version >= DATES_VERSION and is_earlier_version(db, command.name, version)
         if newest == content and not deleted and not is_earlier:
             is_open = tx.version >= SHARE_VERSION and has_all_keys(db, command.name, version)
             if tx.actor is None or not (is_open or awaits_team(db, command.name, version)):

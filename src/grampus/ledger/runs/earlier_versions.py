@@ -1,0 +1,14 @@
+"""Knows which versions of workflows were published before the upgrade.
+
+They keep what the new defaults would stop, until they are published again. A stored version never
+changes, so the table `earlier_version` says this instead of the definition.
+"""
+
+from __future__ import annotations
+
+from grampus.storage.sqlite import Database
+
+
+def is_earlier_version(db: Database, workflow: str, version: int) -> bool:
+    sql = "SELECT 1 FROM earlier_version WHERE name = ? AND version >= ?"
+    return db.one(sql, (workflow, version)) is not None
