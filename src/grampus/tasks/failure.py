@@ -21,6 +21,10 @@ class TaskFailure(Exception):
         super().__init__(message)
 
 
+def fail(message: str) -> None:
+    raise TaskFailure(message)
+
+
 class ExpressionFailure(TaskFailure):
     """An expression of the workflow function has raised the exception in `__cause__`."""
 

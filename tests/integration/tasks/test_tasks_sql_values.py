@@ -52,14 +52,17 @@ def test_a_copy_of_a_row_equals_the_original(ask, kind, warnings):
     assert warnings() == ""
 
 
-def test_bytes_are_found_and_base64_text_is_reported(ask, kind, warnings):
+def test_bytes_are_found_and_base64_text_is_refused(ask, kind, warnings):
     column, literal = CELLS[kind][0]
     ask(f"DROP TABLE IF EXISTS hashed; CREATE TABLE hashed (v {column})")
     rows = passed_on(ask(f"INSERT INTO hashed VALUES ({literal}); SELECT v FROM hashed"))
     decoded = {"postgresql": "decode(:v, 'base64')", "mariadb": "FROM_BASE64(:v)"}.get(kind, ":v")
     for value in (":v", decoded):
         assert ask(f"SELECT v FROM hashed WHERE v = {value}", v=rows[0]["v"]) == [{"v": "AP8="}]
-    ask("INSERT INTO hashed (v) VALUES :rows", rows=[{"v": "AP8="}])
+    with pytest.raises(TaskFailure, match=r"binary column hashed\.v"):
+        ask("INSERT INTO hashed (v) VALUES :rows", rows=[{"v": "AAAA"}, {"v": "AP8="}])
+    assert ask("SELECT count(*) AS n FROM hashed") == [{"n": 1}]
+    ask("INSERT INTO hashed (v) VALUES :rows", rows=[{"v": "Home"}, {"v": "c0ffee00"}])
     assert "binary column hashed.v" in warnings()
 
 
@@ -98,8 +101,8 @@ def test_only_decoded_params_are_sent_as_base64(ask, warnings):
         assert ask(statement, v=rows[0]["v"]) == [{"same": True, "text": "AP8="}]
     assert warnings() == ""
     indirect = "SELECT decode(v, 'base64') AS v FROM (SELECT :v AS v) AS given"
-    assert ask(indirect, v=rows[0]["v"]) == rows
-    assert "bytes in :v were sent as base64" in warnings()
+    with pytest.raises(TaskFailure, match="whether :v should be bytes or base64"):
+        ask(indirect, v=rows[0]["v"])
 
 
 def test_the_log_has_counts_notices_and_warnings(ask, kind, warnings, capsys):

@@ -8,7 +8,7 @@ can prevent.)
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
@@ -22,9 +22,9 @@ from grampus.domain.templates.template import evaluate, render
 from grampus.domain.workflow import MAX_SQL_ROWS, Sql
 from grampus.errors import InvalidInput
 from grampus.system.text_files import decode_text
-from grampus.tasks.failure import TaskFailure, one_line
+from grampus.tasks.failure import TaskFailure, fail, one_line
 from grampus.tasks.reports.run_warnings import warn
-from grampus.tasks.sql.binary_columns import warn_of_base64
+from grampus.tasks.sql.binary_columns import check_binary_columns
 from grampus.tasks.sql.binding import Bound
 from grampus.tasks.sql.cancel import cancelled_by_term
 from grampus.tasks.sql.engine import count_further_results, engine_for
@@ -47,6 +47,7 @@ def run(
     bundle: str | None,
     own_process: bool = False,
     kept: Iterable[str] = (),
+    refuse: Callable[[str], None] = fail,
 ) -> Output:
     """Returns the rows of the last statement, or its `out_params`.
 
@@ -61,7 +62,7 @@ def run(
             raise TaskFailure(template.message)
         warn(template.message)
     params = evaluate(action.params, scope)
-    script = Script(statements, params, dialect, action.file, action.transaction)
+    script = Script(statements, params, dialect, action.file, action.transaction, refuse)
     _report_unused(statements, params)
     guard = cancelled_by_term if own_process else lambda *_: nullcontext()
     file_check = (
@@ -74,7 +75,7 @@ def run(
             log = ScriptLog(connection)
             rows = script.run(connection, partial(_execute, action, scope, log), log)
             for inserted in script.inserted():
-                warn_of_base64(connection, *inserted)
+                check_binary_columns(connection, *inserted, refuse)
     except exc.SQLAlchemyError as error:
         text = one_line(cause_of(error))
         if "unable to open database file" in text:  # SQLite does not name the file.

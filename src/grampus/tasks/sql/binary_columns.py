@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 import warnings
+from collections.abc import Callable
 from typing import Any
 
 import sqlalchemy
@@ -20,7 +21,12 @@ _TARGET = re.compile(r"\bINTO\s+([^()]+?)\s*(?:\(([^()]*)\)\s*)?VALUES\s*\Z", re
 _BINARY = re.compile("BLOB|BINARY|BYTEA")
 
 
-def warn_of_base64(connection: sqlalchemy.Connection, sql: str, rows: list[list[Any]]) -> None:
+def check_binary_columns(
+    connection: sqlalchemy.Connection,
+    sql: str,
+    rows: list[list[Any]],
+    refuse: Callable[[str], None],
+) -> None:
     """`sql` is an INSERT up to its VALUES, and `rows` is what it has inserted."""
     if connection.dialect.name not in ("sqlite", "postgresql", "mysql", "mariadb"):
         return  # Elsewhere, reading the catalog may fail and end the transaction.
@@ -37,9 +43,13 @@ def warn_of_base64(connection: sqlalchemy.Connection, sql: str, rows: list[list[
     names = [_unquoted(each, connection) for each in target[2].split(",")] if target[2] else types
     for at, name in enumerate(names):
         if at in suspects and _BINARY.search(types.get(name.lower(), "")):
-            warn(
-                f"text that looks like base64 was stored as it is in the binary column"
-                f" {table}.{name}. To store the bytes, decode it in the task that returns the rows"
+            # Without padding, it may as well be a word or a hash.
+            is_padded = any(type(row[at]) is str and row[at].endswith("=") for row in rows)
+            report = refuse if is_padded else warn
+            report(
+                f"the binary column {table}.{name} gets base64 text instead of bytes. In the task"
+                " that returns the rows, use base64.b64decode(text), or text.encode() to store it"
+                " as it is"
             )
 
 
