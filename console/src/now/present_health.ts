@@ -43,6 +43,7 @@ const TITLES: Record<string, string> = {
   many_watches: "Server * has many watches",
   many_commands: "Worker * runs many commands",
   open_keys: "Some workflows can use every team's keys",
+  only_warns: "Some workflows only warn about wrong results",
   skipped_ticks: "* keeps skipping run dates",
 }
 

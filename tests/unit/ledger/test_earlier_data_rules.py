@@ -12,6 +12,7 @@ from grampus.api.definitions.admission import read_definition
 from grampus.api.definitions.dated_reads import check_dated_reads
 from grampus.api.requests.runs_by_hand import check_run_by_hand
 from grampus.domain.access.visible import ALL_NAMES
+from grampus.domain.health.work_rules import judge_unguarded
 from grampus.domain.templates.template import escape
 from grampus.domain.workflow import (
     RESULT_CALL,
@@ -25,8 +26,10 @@ from grampus.domain.workflow import (
 )
 from grampus.errors import Refused
 from grampus.ledger.datasets.earlier_workflows import judge_earlier, list_earlier_users
+from grampus.ledger.health.queries import read_unguarded
 from grampus.ledger.lineage.partitions import read_source_versions
-from grampus.ledger.runs.commands import SubmitRun
+from grampus.ledger.runs.commands import DeleteWorkflow, SubmitRun
+from grampus.ledger.runs.earlier_versions import is_guarded
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.queries.work.dated_reads import refuse_at_start
 from grampus.scheduler.workers.given_datasets import may_get_many, read_assigned
@@ -280,6 +283,21 @@ def test_a_run_by_hand_that_would_have_reloaded_a_date_is_refused(site, case):
             check_run_by_hand(site.queries(), workflow, submit, ())
     else:
         assert check_run_by_hand(site.queries(), workflow, submit, ()) == submit
+
+
+def test_a_workflow_is_guarded_once_it_is_published_again(site):
+    for name in ("kept", "again", "deleted"):
+        site.publish(name, PLAIN)
+    db = site.queries().database
+    assert not is_guarded(db, "kept", 1)
+    upgrade(site)
+    site.publish("again", PLAIN)
+    site.publish("new", PLAIN)
+    site.do(DeleteWorkflow(site.now, "deleted"))
+    versions = ("kept", 1), ("again", 1), ("again", 2), ("new", 1)
+    assert [is_guarded(db, *each) for each in versions] == [False, False, True, True]
+    (condition,) = judge_unguarded(read_unguarded(site.queries()))
+    assert condition.cause.endswith(": kept, load")
 
 
 def test_conditions_name_the_affected_workflows_until_they_are_published_again(site):

@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.domain.health.condition import Condition
+from grampus.domain.health.crowding import MAX_NAMED
 from grampus.domain.health.settings import MISPLACED_SETTING
 from grampus.domain.scalars.size import describe_size
 from grampus.domain.schedules.schedule_names import workflow_of
@@ -172,6 +173,20 @@ def judge_exposed(services: Sequence[str]) -> Iterator[Condition]:
             name,
             f"other machines can reach the service {name} without a login",
             "make it listen on 127.0.0.1 only, or set `exposed: true`, and deploy it again",
+            "warning",
+        )
+
+
+def judge_unguarded(workflows: Sequence[str]) -> Iterator[Condition]:
+    if workflows:
+        names = ", ".join(workflows[:MAX_NAMED])
+        if len(workflows) > MAX_NAMED:
+            names += f" and {len(workflows) - MAX_NAMED} more"
+        yield Condition(
+            "only_warns",
+            "",
+            f"workflows from before the upgrade only warn about wrong results: {names}",
+            "fix what their recent runs warn about, and deploy them again",
             "warning",
         )
 

@@ -40,7 +40,8 @@ WHERE NOT w.deleted AND (?1 IS NULL OR w.name IN (SELECT value FROM json_each(?1
 AND (instr(v.content, CAST('"reads":' AS BLOB))
     OR instr(v.content, CAST('"writes":' AS BLOB)) OR instr(v.content, CAST(?2 AS BLOB)))
 AND (CAST(v.content AS TEXT) ->> 'data_rules' IS NULL
-    OR w.version <= (SELECT version FROM earlier_version WHERE name = w.name)) ORDER BY w.name
+    OR instr(v.content, CAST('"writes":' AS BLOB))
+    AND w.version <= (SELECT version FROM earlier_version WHERE name = w.name)) ORDER BY w.name
 """
 
 

@@ -118,3 +118,12 @@ def read_bucket_problems(queries: RunQueries) -> dict[str, str]:
         members = Members.decode(stored)
         servers = [server for server in servers if members.named(server)]
     return {server: reported_problem(queries, server)[0] for server in servers}
+
+
+def read_unguarded(queries: RunQueries) -> list[str]:
+    """Returns the workflows that haven't been published since the upgrade."""
+    sql = """
+    SELECT name FROM earlier_version e CROSS JOIN workflow w USING (name)
+    WHERE NOT w.deleted AND w.version BETWEEN 1 AND e.version ORDER BY name
+    """
+    return [name for (name,) in queries.database.query(sql)]

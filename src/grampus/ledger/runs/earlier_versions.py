@@ -6,9 +6,20 @@ changes, so the table `earlier_version` says this instead of the definition.
 
 from __future__ import annotations
 
+from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.storage.sqlite import Database
 
 
 def is_earlier_version(db: Database, workflow: str, version: int) -> bool:
     sql = "SELECT 1 FROM earlier_version WHERE name = ? AND version >= ?"
     return db.one(sql, (workflow, version)) is not None
+
+
+def is_guarded(db: Database, workflow: str, version: int) -> bool:
+    """Returns True if its tasks fail where they would get wrong data, instead of warning."""
+    applied: int = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
+    return applied >= GUARD_VERSION and not is_earlier_version(db, workflow, version)
+
+
+def is_run_guarded(db: Database, run: str) -> bool:
+    return is_guarded(db, *db.one("SELECT workflow, version FROM run WHERE id = ?", (run,)))

@@ -15,7 +15,7 @@ from grampus.domain.health.damage import judge_damage
 from grampus.domain.health.settings import judge_look_ups, judge_settings
 from grampus.ledger.access.scopes import list_with_all_keys
 from grampus.ledger.airflow.emulated import list_emulated
-from grampus.ledger.apply_versions import SHARE_VERSION
+from grampus.ledger.apply_versions import GUARD_VERSION, SHARE_VERSION
 from grampus.ledger.datasets.earlier_workflows import (
     join_conditions,
     judge_earlier,
@@ -49,7 +49,7 @@ class Survey:
     def __init__(self, reads: RunReaders, clock: Clock, workers: WorkerConnections) -> None:
         self._query, self._clock, self._workers = reads.query_with_retries, clock, workers
         self._dates = UnfinishedDates(reads, clock)
-        self._may_have_silent = self._may_have_open_keys = True
+        self._may_have_silent = self._may_have_open_keys = self._may_have_unguarded = True
         #: The schedules that may be skipping ticks. None stands for all.
         self._schedules: set[str] | None = None
         #: The published workflows that run a private notebook. None stands for any.
@@ -98,6 +98,7 @@ class Survey:
             *(each for usage in await self._query(read_usage) for each in judge_usage(usage)),
             *await self._find_open_keys(),
             *await self._find_earlier_rules(),
+            *await self._find_unguarded(),
         ]
 
     async def _find_open_keys(self) -> list[Condition]:
@@ -107,6 +108,15 @@ class Survey:
         workflows = await self._query(list_with_all_keys)
         self._may_have_open_keys = bool(workflows) or not is_upgraded
         return list(judge_open_keys(workflows))
+
+    async def _find_unguarded(self) -> list[Condition]:
+        if not (
+            self._may_have_unguarded and await self._query(RunQueries.has_version, GUARD_VERSION)
+        ):
+            return []
+        workflows = await self._query(queries.read_unguarded)
+        self._may_have_unguarded = bool(workflows)
+        return list(rules.judge_unguarded(workflows))
 
     async def _find_earlier_rules(self) -> list[Condition]:
         """A rollback can bring such a workflow back."""

@@ -1,7 +1,7 @@
 -- The workflows from before the upgrade. Up to `version`, their tasks only warn where today's would
 -- fail, their writers have `allow_empty`, and their writers of partitions count as having `@latest`
--- unless they all replace. Services are left out, because a new version would replace their replicas.
+-- unless they all replace. Services and kernels are left out, because a new version would replace them.
 CREATE TABLE earlier_version (name TEXT PRIMARY KEY, version INTEGER NOT NULL) STRICT, WITHOUT ROWID;
 INSERT INTO earlier_version
 SELECT name, max(version) FROM workflow_version
-WHERE CAST(content AS TEXT) -> 'service' IS NULL GROUP BY name;
+WHERE name NOT IN (SELECT name FROM workflow WHERE has_endpoint) GROUP BY name;
