@@ -11,6 +11,7 @@ from grampus.domain.datasets.versions import Change
 from grampus.domain.reruns.selection import UNFINISHED, Selection
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Approve, Retry, Schedule, StartWorkflow, Task, Wait, Workflow
+from grampus.ledger.datasets.commands import DeleteDataset
 from grampus.ledger.datasets.idle_turns import MAX_IDLE_MS, next_turn_expiry
 from grampus.ledger.links.commands import CloseLink, FoundLink, LinkWait
 from grampus.ledger.runs.commands import (
@@ -79,8 +80,23 @@ def test_plan_and_run_warn_of_what_a_reader_may_miss(site, cause):
     if cause == "no longer kept":
         site.expire_all()
     assert cause in retry(site, run, "report")
-    assert cause in site.warnings(run)[0]
-    assert site.given(run) == ["c" if cause == "no longer kept" else "tuesday"]
+    if cause == "no longer kept":
+        assert site.given(run).startswith("shop@2, which it should read, is no longer kept")
+    else:
+        assert cause in site.warnings(run)[0]
+        assert site.given(run) == ["tuesday"]
+
+
+def test_a_reader_from_before_the_upgrade_gets_the_latest_if_its_version_is_gone(site):
+    site.publish("w", writer(), reader())
+    site.queries().database.execute("INSERT INTO earlier_version VALUES ('w', 1)")
+    run = play(site, "w", 1, "monday", None)
+    for text in "abc":
+        site.put(text)
+    site.expire_all()
+    retry(site, run, "report")
+    assert site.given(run) == ["c"]
+    assert "so it gets the latest version" in site.warnings(run)[0]
 
 
 @pytest.mark.parametrize("name", ["shop", "shop@latest"])
@@ -312,10 +328,17 @@ def test_a_lone_writer_keeps_its_turn_between_attempts(site):
     assert site.given(second) == ["first"]
 
 
-def test_a_put_between_two_writers_warns_their_run(site):
+def test_only_its_own_run_can_put_between_two_writers(site):
     holder, _ = hold(site)
     assert (site.put("own", sender=holder), site.warnings(holder)) == ((2, True), [])
-    assert (site.put("other"), site.go_back(1)) == ((3, True), (4, True))
+    for refusal in (site.put("other"), site.go_back(1), site.do(DeleteDataset(site.now, "shop"))):
+        assert f"run {holder} hasn't finished writing dataset shop" in str(refusal)
+
+
+def test_a_put_only_warns_a_run_from_before_the_upgrade(site):
+    holder, _ = hold(site)
+    site.queries().database.execute("INSERT INTO earlier_version VALUES ('w', 1)")
+    assert site.put("other") == (2, True)
     assert "a put changed dataset shop" in site.warnings(holder)[0]
 
 

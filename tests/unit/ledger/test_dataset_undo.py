@@ -74,6 +74,7 @@ def test_a_rerun_that_reuses_an_undone_writer_stays_outdated(site):
     (run,) = load(site, 1)
     site.go_back(1)
     assert "has been undone" in retry(site, run, "more")
+    assert "has been undone" in site.given(run)
     site.end(run, change("half"))
     assert site.repair_tasks("w") == {1: "load"}
     site.do(AcceptDates(site.now, "w", (1,), 2**60, ()))

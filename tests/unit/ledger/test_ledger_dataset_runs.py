@@ -467,7 +467,7 @@ def test_a_rerun_of_a_map_without_results_reads_the_latest_version(site):
     assert site.given("a") == ["repaired"]
 
 
-def test_a_rerun_of_a_map_warns_if_the_version_of_its_other_elements_is_gone(site):
+def test_a_rerun_of_a_map_fails_if_the_version_of_its_other_elements_is_gone(site):
     site.publish("many", reader(map=[0, 1], max_parallel=1))
     site.submit("a", "many")
     decide(site, total=2)
@@ -478,8 +478,7 @@ def test_a_rerun_of_a_map_warns_if_the_version_of_its_other_elements_is_gone(sit
     site.put("newer")
     site.do(RetryRun(site.now, "a", "", "ann"))
     decide(site, total=2)
-    assert site.given("a") == ["newer"]
-    assert "shop@1, which is no longer kept" in site.warnings("a")[0]
+    assert "shop@1, which it should read, is no longer kept" in site.given("a")
 
 
 def test_a_date_is_not_done_if_its_run_has_put_a_private_version(site):

@@ -196,11 +196,10 @@ def assigned_to(site, *tasks, **options):
 @pytest.mark.parametrize(
     ("missing", "nearest"),
     [
-        ("day=2026-03-07", PANDAS),
         ("day=2026-03-08", PANDAS),
         ("day=2026-04-01", "day=2026-04-02"),
         ("day=2026-04-1*", "day=2026-04-02"),
-        ("date=2026-03-07", "day=2026-02-01"),
+        ("date=2026-03-08", "day=2026-02-01"),
         ("hour=1", "day=2026-04-02"),
     ],
 )
@@ -214,6 +213,30 @@ def test_what_is_missing_is_shown_with_the_nearest_name(missing, nearest):
     assert assigned_to(site, reads(missing)).warnings == (
         f"it gets an empty folder, because {text}",
     )
+
+
+@pytest.mark.parametrize(
+    ("read", "stored"),
+    [
+        ("month=03", "month=3"),
+        ("month=3", "month=03"),
+        ("month=3", "month=3.0"),
+        ("day=2026-03-07", "day=2026-3-7"),
+        ("day=2026-3-*", "day=2026-03-07"),
+        ("day=20260307", "day=2026-03-07"),
+        ("day=2026-03-07", "day=20260307"),
+        ("day=2026-03-07", "day=2026-03-07 00:00:00"),
+        ("region=EU", "region=eu"),
+        ("region=eu", "region=EU"),
+    ],
+)
+def test_allow_missing_does_not_excuse_another_spelling(read, stored):
+    site, key = TableSite(), read.partition("=")[0]
+    others = [f"{key}={value}" for value in ("1", "10", "11", "2", "2026-10-01", "30", "Zz")]
+    site.put_some(dict.fromkeys([stored, *others], "x"))
+    assert f"has no {read}, but it has {stored}." in assigned_to(site, reads(read)).refusal
+    assert stored in assigned_to(site, reads(others[0], read)).refusal
+    assert assigned_to(site, reads(f"{key}=04", f"{key}=01*")).refusal == ""
 
 
 def test_the_nearest_name_of_a_pattern_is_found_in_a_long_table():

@@ -48,6 +48,7 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of,
     why_read_only,
 )
+from grampus.ledger.runs.earlier_versions import is_run_guarded
 from grampus.ledger.runs.partition_rows import as_json, read_shape
 from grampus.ledger.subject import Subject
 from grampus.ledger.succeeded_ticks.tick_links import outdate_users_of_reloads
@@ -192,7 +193,7 @@ def refuse_change(
     if why := why_read_only(tx.db, sender or acting_run(tx)[0], name):
         return Refusal("conflict", why)
     if (writer := read_writer(tx.db, name, trial, parts)) is None:
-        return _refuse_during_turn(tx, name, sender or acting_run(tx)[0])
+        return _refuse_during_turn(tx, name, sender or acting_run(tx)[0], parts)
     if writer.run == sender:
         text = f"a task of this run is writing dataset {name}. Change the files in its folder"
         return Refusal("conflict", f"{text} instead: its success stores them")
@@ -200,23 +201,36 @@ def refuse_change(
     return Refusal("conflict", f"{text} cancel it: grampus run cancel {writer.run}")
 
 
-def _refuse_during_turn(tx: RunTransaction, name: str, sender: str) -> Refusal | None:
+def _refuse_during_turn(
+    tx: RunTransaction, name: str, sender: str, parts: Collection[str] | None
+) -> Refusal | None:
     if find_atomic(tx.db, sender):
         text = f"an atomic run can't change dataset {name} through the client, because that would"
         return Refusal("conflict", f"{text} stay if the run fails. Give the task `writes` instead")
-    if holders := [run for run in other_holders(tx.db, sender, name) if find_atomic(tx.db, run)]:
+    holders = [run for run in other_holders(tx.db, sender, name) if find_atomic(tx.db, run)]
+    holders += [x for x in _find_disturbed(tx, name, sender, parts) if is_run_guarded(tx.db, x)]
+    if holders:
         text = f"run {holders[0]} hasn't finished writing dataset {name}. Try again when it has, or"
         return Refusal("conflict", f"{text} cancel it: grampus run cancel {holders[0]}")
     return None
 
 
+def _find_disturbed(
+    tx: RunTransaction, name: str, sender: str, parts: Collection[str] | None
+) -> list[str]:
+    """Returns the runs whose later writers would build on a change of these partitions."""
+    return [
+        run
+        for run in other_holders(tx.db, sender, name)
+        if parts is None or tx.db.one(_HAS_WRITTEN, (name, run, as_json([*parts])))
+    ]
+
+
 def warn_holders(
     tx: RunTransaction, name: str, sender: str, what: str, parts: Collection[str] | None = None
 ) -> None:
-    """Released programs may change a dataset between a run's writers, so that isn't refused."""
-    for run in other_holders(tx.db, sender or acting_run(tx)[0], name):
-        if parts is not None and not tx.db.one(_HAS_WRITTEN, (name, run, as_json([*parts]))):
-            continue
+    """Only the runs of versions from before the upgrade allow changes between their writers."""
+    for run in _find_disturbed(tx, name, sender or acting_run(tx)[0], parts):
         text = f"{what} dataset {name} during its turn, and its later writers build on that"
         add_warning(tx, run, f"{text}. To prevent this, make the workflow atomic")
 

@@ -12,7 +12,7 @@ from grampus.domain.datasets.formats import NEWEST_FORMAT
 from grampus.domain.datasets.joining import describe_joining
 from grampus.domain.datasets.no_data import empty_key
 from grampus.domain.datasets.options import DatasetUse, uses_of
-from grampus.domain.datasets.partition_names import depth_of, is_pattern
+from grampus.domain.datasets.partition_names import depth_of, is_pattern, select
 from grampus.domain.datasets.records import describe_no_records, is_records, owner_of
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.ledger.datasets.records import read_recording
@@ -24,7 +24,7 @@ from grampus.ledger.runs.dataset_flow.earlier_rules import (
     read_as_viewed,
 )
 from grampus.ledger.runs.dataset_flow.inputs import Inputs, read_levels
-from grampus.ledger.runs.dataset_flow.selection import why_too_late_to_add
+from grampus.ledger.runs.dataset_flow.selection import describe_gone, why_too_late_to_add
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
     is_draft,
@@ -36,6 +36,7 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of,
     why_read_only,
 )
+from grampus.ledger.runs.earlier_versions import is_run_guarded
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import (
     MANY_PARTITIONS,
@@ -52,6 +53,8 @@ from grampus.storage.sqlite import Database
 
 #: The root indexes in one assignment have at most so many bytes. Further ones are sent as blobs.
 MAX_INLINE_BYTES = 32 * 1024
+#: So many of the names that a reader misses are looked up in other spellings.
+_MAX_RESPELLED = 12
 
 
 class AssignedDatasets(NamedTuple):
@@ -139,6 +142,8 @@ def read_datasets(
         if key is None and (use.allows_missing or empty):
             key = VersionKey(name, "", 0)
         if key is None or (key.version and content is None):
+            if not use.is_write and latest_key(db, name, trial).version:
+                return (), describe_gone(name, key.version if key else 0)
             return (), _describe_unknown(name, may_be_optional=key is None)
         if content is not None and content.data is not None:
             if len(content.data) <= room:
@@ -165,6 +170,8 @@ def read_datasets(
             else:
                 stored = read(db, run, graph, index, name, is_write=use.is_write)
             find_near = partial(read_names_near, db, key)
+            if why := _why_misspelled(db, run, use, key, selectors, stored):
+                return (), why
             if isinstance(
                 selected := with_partitions(given, use, stored, new_blobs, find_near, empty), str
             ):
@@ -172,6 +179,25 @@ def read_datasets(
             given = selected
         found.append(given)
     return tuple(found), ""
+
+
+def _why_misspelled(
+    db: Database,
+    run: str,
+    use: DatasetUse,
+    key: VersionKey,
+    selectors: Sequence[str],
+    stored: list[StoredPartition] | None,
+) -> str:
+    if stored is None or not use.allows_missing:
+        return ""
+    missing = select(selectors, [each.name for each in stored])[1][:_MAX_RESPELLED]
+    if not (missing and is_run_guarded(db, run)):
+        return ""
+    from grampus.domain.datasets.spellings import describe_misspelled, other_spellings
+
+    places = {place for selector in missing for place in other_spellings(selector)}
+    return describe_misspelled(use.dataset, missing, read_names_near(db, key, places))
 
 
 def _find_rebuilder(

@@ -22,6 +22,7 @@ from grampus.domain.datasets.partition_names import (
     takes_all,
     with_parents,
 )
+from grampus.domain.datasets.spellings import describe_misspelled
 from grampus.errors import TooLarge, UsageError
 from grampus.sdk.local_run.set_aside import SetAside, copy, delete
 from grampus.tasks.failure import TaskFailure
@@ -100,6 +101,8 @@ class LocalPartitions:
                 f" '{dataset}/{missing[0]}' {folder}. If the name is right, and the task can do"
                 " without, add `allow_missing: true`"
             )
+        if why := describe_misspelled(dataset, missing, names):
+            raise TaskFailure(why)
         if names and not named and (text := describe_unmatched(dataset, missing, names, written)):
             self.warn(text)
 

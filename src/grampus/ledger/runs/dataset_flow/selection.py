@@ -23,6 +23,7 @@ from grampus.ledger.runs.dataset_rows import (
     latest_key,
     trial_of_line,
 )
+from grampus.ledger.runs.earlier_versions import is_run_guarded
 from grampus.ledger.runs.partition_rows import names_partitions, read_shape
 from grampus.storage.sqlite import Database
 
@@ -92,6 +93,8 @@ def choose(db: Database, inputs: Inputs, latest: VersionKey, *, writes: bool) ->
             why = f"dataset {name} didn't exist before this run wrote it"
             if any(each.is_skipped for each in _before(inputs, key)):
                 why = f"dataset {name} didn't exist yet when its writer was skipped"
+        if is_run_guarded(db, inputs.levels[0].run):
+            return Choice(key, describe_gone(name, key.version), is_refused=True)
         return Choice(latest, f"{why}, so it gets the latest version")
     warning = _why_mixed(db, inputs, key, "reads") or _why_overtaken(db, inputs, key, "reads")
     if not warning and not key.trial and has_unknown_input(db, inputs, name):
@@ -108,9 +111,22 @@ def choose(db: Database, inputs: Inputs, latest: VersionKey, *, writes: bool) ->
     return Choice(key, warning)
 
 
+def describe_gone(name: str, version: int) -> str:
+    """Says why a reader fails whose own version can't be read, although there is a newer one."""
+    if version:
+        cause = f"{version_name(name, version)}, which it should read, is no longer kept"
+        cure = "Run its writer again"
+    else:
+        cause = f"dataset {name} didn't exist yet at this point of its run"
+        cure = "To begin with an empty folder, add `allow_missing: true`"
+    return f"{cause}. {cure}. If any version will do, use {name}@latest in `reads`"
+
+
 def why_too_late_to_add(db: Database, inputs: Inputs, key: VersionKey) -> str:
     """Returns why a repeated writer can't continue from what an earlier writer of its run has left
-    in an unpartitioned dataset, or "". It would also work on the rows of the runs in between."""
+    in an unpartitioned dataset, or "". That may be undone, or have the rows of other runs."""
+    if (why := _why_undone(db, inputs, key)) and is_run_guarded(db, inputs.levels[0].run):
+        return why
     own, task = inputs.before.get(key.name, {}).get(inputs.workflow), inputs.levels[0]
     if own is None or own.writer is None or key.trial or knows_earlier_rules(db):
         return ""

@@ -54,6 +54,7 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of,
     trial_of_line,
 )
+from grampus.ledger.runs.earlier_versions import is_run_guarded
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import changed_since, find_intact, read_shape
 
@@ -185,7 +186,8 @@ def _keeps_version(
         sql,
         (run, element_index(reader, 0), element_index(reader + 1, 0)),
     )
-    if has_results and (has_version(db, key) or not key.version):
+    # If that version is gone, the attempt fails.
+    if has_results and (has_version(db, key) or not key.version or is_run_guarded(db, run)):
         db.execute(f"UPDATE dataset_use SET round = ? WHERE {_CURRENT}", (round, run, reader, name))
         return True
     if has_results:
