@@ -275,7 +275,7 @@ def check_dag_runs(client, ground):
     assert client.task(old, "load").attempts[-1].ended > old.ended
     assert client.result(succeeded(client, new), "load") == {"return_value": "2025-01-01 us 14"}
     deployed = client.deploy(write_files(ground.folder / "warehouse", DAGS))
-    assert [(each.change, each.version) for each in deployed.items] == [("same", 1)]
+    assert [(each.before, each.version) for each in deployed.items] == [(1, 2)]
 
 
 def check_experiment(client):

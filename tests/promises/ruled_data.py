@@ -3,6 +3,7 @@
 from datetime import UTC, datetime
 
 from tests.promises.analytics import succeeded, write_files
+from tests.support.waiting import until
 
 PROJECT = {
     "grampus.yaml": "project: harbour\nformat: 3\nworkflows: [harbour.yaml, prices.py]\n",
@@ -72,8 +73,9 @@ def check_ruled_data(client, ground):
     assert download_prices(client, ground) == TABLE
     (dredge,) = [each for each in client.schedules() if each.workflow == "dredge"]
     assert (dredge.paused, dredge.paused_until) == (True, END_OF_PAUSE)
+    until(lambda: "only_warns" in {each.kind for each in client.cluster().conditions})
     deployed = client.deploy(write_files(ground.folder / "harbour", PROJECT))
-    # Their schedules get the defaults for dates.
-    assert len([each for each in deployed.items if each.change != "same"]) == 3
+    # They all get today's defaults.
+    assert "same" not in {each.change for each in deployed.items}
     deployed = client.deploy(write_files(ground.folder / "harbour", PROJECT))
     assert {each.change for each in deployed.items} == {"same"}
