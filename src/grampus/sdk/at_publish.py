@@ -26,9 +26,9 @@ def at_publish() -> PublishBlock:
             for table in tables:
                 copy(table)
 
-    Publishing normally warns when code outside tasks uses a clock, randomness, files outside the
-    project, a database, the network or another program. Inside this block, it doesn't. You can
-    also decorate a helper function with `@at_publish()`.
+    Grampus refuses to publish if code outside tasks uses a clock, randomness, files outside the
+    project, a database, the network or another program. Inside this block, that is allowed. You
+    can also decorate a helper function with `@at_publish()`.
 
     It doesn't change when code runs: workers still run the top level of your module, and the
     function of a dynamic workflow.

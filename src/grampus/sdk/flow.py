@@ -49,7 +49,6 @@ from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.refs import Item, TraceError
 from grampus.sdk.tracing.repair_field import project_repair
 from grampus.sdk.tracing.schedule_fields import Schedules, read_named_schedules, read_schedules
-from grampus.sdk.tracing.strictness import is_strict
 from grampus.sdk.tracing.target import HasTarget, Target
 from grampus.sdk.tracing.trace import Place, Trace, current_trace, display_path
 from grampus.sdk.tracing.trace import Traced as Traced  # Programs import it from this module.
@@ -420,11 +419,11 @@ class WorkflowFunction(HasTarget):
             problems += [p for p in found if not (_is_known(p, problems) or is_consequence(p))]
         source = _source(self.__wrapped__)
         problems = trace.drop_consequences(problems, source)
-        notes = list(trace.reader.notes)
-        frozen = trace.effects.warnings(
+        frozen, advice = trace.effects.problems(
             trace.observer.functions(), self._declared_at, workflow.tasks
         )
-        (problems if is_strict() else notes).extend(frozen)
+        problems += frozen
+        notes = [*trace.reader.notes, *advice]
         if not is_dynamic:
             suggest_dynamic(self, trace.graph_limits, problems)
         notes += checkout_path_notes(workflow, self.source.parent, trace.reader.places)

@@ -1,4 +1,4 @@
-"""Tells warnings from the other notes about a file. `--strict` refuses neither of them."""
+"""Tells warnings from the other notes about a file."""
 
 from __future__ import annotations
 

@@ -11,7 +11,6 @@ import pytest
 from grampus import Client, InvalidInput
 from grampus.cli.submit.sent_files import select
 from grampus.sdk.loading.load import load
-from grampus.sdk.tracing.strictness import tracing_with
 from tests.integration.cli_node import caller, found
 from tests.support.samples.dataset_folders import write
 
@@ -112,12 +111,11 @@ def test_your_own_content_is_sent_with_a_warning(project):
 def test_a_datasets_folder_is_outside_data_for_a_graph(project, top, value, is_refused):
     flow = f"{top}\n@workflow\ndef crawl(): fetch({value})\n".encode()
     write(project, {"crawling.py": CRAWL + flow, "state/cursor": b"1", "states/all": b"1"})
-    with tracing_with(strict=True):
-        if is_refused:
-            with pytest.raises(InvalidInput, match="your local folder, not the dataset"):
-                sent(project)
-        else:
-            assert sent(project)[1] == []
+    if is_refused:
+        with pytest.raises(InvalidInput, match="your local folder, not the dataset"):
+            sent(project)
+    else:
+        assert sent(project)[1] == []
 
 
 def test_a_plan_lists_datasets_and_a_terminal_asks_before_joining(tmp_path, monkeypatch, capsys):
@@ -152,7 +150,7 @@ def test_a_plan_lists_datasets_and_a_terminal_asks_before_joining(tmp_path, monk
 
 
 @pytest.mark.parametrize(
-    ("value", "warns"),
+    ("value", "is_refused"),
     [
         ("open('state/in/rows').close()", True),
         ("os.listdir('state')", True),
@@ -160,12 +158,15 @@ def test_a_plan_lists_datasets_and_a_terminal_asks_before_joining(tmp_path, monk
         ("open('state/in/row').close()", False),
     ],
 )
-def test_what_local_wrote_is_outside_data_for_other_workflows_too(project, value, warns):
+def test_what_local_wrote_is_outside_data_for_other_workflows_too(project, value, is_refused):
     write(project, {"state/in/row": b"1"})
     import_module("crawling").crawl.local(name="in/rows")
     flow = f"@task\ndef show(x): ...\n@workflow\ndef report(): show({value})\n"
     write(
         project, {"report.py": b"import os\nfrom grampus import task, workflow\n" + flow.encode()}
     )
-    (loaded,) = load(project / "report.py")
-    assert ("your local folder, not the dataset" in str(loaded.notes)) == warns
+    if is_refused:
+        with pytest.raises(InvalidInput, match="your local folder, not the dataset"):
+            load(project / "report.py")
+    else:
+        assert not load(project / "report.py")[0].notes

@@ -11,6 +11,7 @@ from types import ModuleType, SimpleNamespace
 
 import pytest
 
+from grampus import InvalidInput
 from grampus.sdk.loading.load import load
 from grampus.tasks.dynamic.effects import ReplayEffects
 from grampus.tasks.effects import compiled_calls
@@ -55,7 +56,7 @@ EFFECTS = {
     "sqlite3.connect(DATA / 'shop.db').close()": "gcefrk",
     "socket.create_connection(ADDRESS).close()": "gcefrk",
     "(DATA / 'out').write_text('')": "gfrk",
-    "(DATA / 'v1').mkdir(exist_ok=True)": "gr",
+    "(DATA / 'v1').mkdir(exist_ok=True)": "r",
     "time.sleep(0)": "gr",
     "os.environ.get('STAGE')": "r",
     "os.environ.get('GRAMPUS_RUN')": "fr",
@@ -135,12 +136,15 @@ def ground(tmp_path, monkeypatch):
     random.seed()
 
 
-def warns(ground, source, is_imported=False):
+def is_refused(ground, source, is_imported=False):
     line = ground.write(DECLARATIONS + source)
-    found = (
-        importlib.import_module(ground.name).flow.trace() if is_imported else load(ground.file)[0]
-    )
-    lines = [note.line for note in found.notes if "runs once" in note.message]
+    try:
+        module = is_imported and importlib.import_module(ground.name)
+        problems = module.flow.trace().problems if module else load(ground.file) and ()
+    except InvalidInput as error:
+        problems = error.problems
+    assert all("runs once" in each.message for each in problems)
+    lines = [each.line for each in problems]
     assert lines in ([], [line])
     return bool(lines)
 
@@ -158,16 +162,16 @@ def test_graphs(ground, code, objecting):
     body = f"@workflow\ndef flow():\n use(str({code})) # Here"
     helper = f"def fetch():\n return str({code}) # Here\n@workflow\ndef flow():\n use(fetch())"
     for source, is_imported in itertools.product([body, helper], [False, True]):
-        assert warns(ground, source, is_imported) == ("g" in objecting), (source, is_imported)
+        assert is_refused(ground, source, is_imported) == ("g" in objecting), (source, is_imported)
 
 
 @cases(EFFECTS, FRAMES, COMPILED)
 def test_constants(ground, code, objecting):
     source = f"VALUE = str({code}) # Here\n@workflow\ndef flow():\n use(VALUE)"
-    assert warns(ground, source) == ("c" in objecting)
-    assert warns(ground, source, is_imported=True) == ("e" in objecting)
+    assert is_refused(ground, source) == ("c" in objecting)
+    assert is_refused(ground, source, is_imported=True) == ("e" in objecting)
     in_task = f"VALUE = {code}\n@task\ndef show(): print(VALUE)\n@workflow\ndef flow(): show()"
-    assert not warns(ground, in_task)
+    assert not is_refused(ground, in_task)
 
 
 @pytest.mark.parametrize(
@@ -181,7 +185,7 @@ def test_constants(ground, code, objecting):
 )
 @pytest.mark.parametrize("is_imported", [False, True])
 def test_constants_from_methods(ground, source, is_imported):
-    assert warns(ground, f"{source}\n@workflow\ndef flow(): use(A)", is_imported)
+    assert is_refused(ground, f"{source}\n@workflow\ndef flow(): use(A)", is_imported)
 
 
 @cases(EFFECTS, FRAMES, COMPILED)
@@ -189,7 +193,9 @@ def test_at_publish(ground, code, objecting):
     block = f"with at_publish(): value = str({code})"
     flow = f"def fetch():\n {block}\n return value\nA = fetch()\n@workflow\ndef flow(): use([A, fetch(), value])"  # noqa: E501
     for is_imported in (False, True):
-        assert not warns(ground, f"from grampus import at_publish\n{block}\n{flow}", is_imported)
+        assert not is_refused(
+            ground, f"from grampus import at_publish\n{block}\n{flow}", is_imported
+        )
 
 
 @cases(EFFECTS, FRAMES, COMPILED)
@@ -220,7 +226,7 @@ def test_forks_dont_share_the_seed_of_a_duckdb_connection(ground, monkeypatch):
     with watch.watching():
         importlib.import_module(ground.name)
     assert "DuckDB connection" in str(watch.effect)
-    assert not warns(ground, f"{source}\n@workflow\ndef flow(): use(str(DB))")
+    assert not is_refused(ground, f"{source}\n@workflow\ndef flow(): use(str(DB))")
 
 
 @cases(EFFECTS, FRAMES)

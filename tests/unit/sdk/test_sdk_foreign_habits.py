@@ -1,5 +1,7 @@
 """What people write when they come from Airflow or Prefect."""
 
+from contextlib import nullcontext
+
 import pytest
 
 from grampus.errors import InvalidInput
@@ -70,7 +72,7 @@ def load(x): ...
 
 
 @pytest.mark.parametrize(
-    ("call", "warnings"),
+    ("call", "is_refused"),
     [
         ("time.strftime('%F')", 1), ("stamp('%F')", 1), ("time.time()", 1), ("dt.now().year", 1),
         ("time.gmtime(None)[0]", 1), ("Batch().at.year", 1), ("Batch(dt.min).at.year", 0),
@@ -86,10 +88,10 @@ def load(x): ...
     ],
     ids=["body", "constant", "helper"],
 )
-def test_a_clock_is_recognized_under_any_name(tmp_path, flow, call, warnings):
+def test_a_clock_is_recognized_under_any_name(tmp_path, flow, call, is_refused):
     (tmp_path / "clocks.py").write_text(CLOCKS + flow.format(call))
-    notes = load(tmp_path / "clocks.py")[0].notes
-    assert sum("runs once" in note.message for note in notes) == warnings
+    with pytest.raises(InvalidInput, match="runs once") if is_refused else nullcontext():
+        load(tmp_path / "clocks.py")
 
 
 def test_the_advice_about_the_clock_works(read):

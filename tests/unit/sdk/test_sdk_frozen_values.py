@@ -14,7 +14,6 @@ import pytest
 
 from grampus import InvalidInput
 from grampus.sdk.loading.load import load
-from grampus.sdk.tracing.strictness import tracing_with
 from grampus.tasks.effects.kinds import Kind
 from grampus.tasks.effects.own_files import OwnFiles
 from grampus.tasks.effects.policy import GRAPH, POLICY
@@ -39,10 +38,13 @@ def publish(tmp_path):
 
     def publish(source):
         (project / "daily.py").write_text(HEAD + source + "\n")
-        notes = [note for each in load(project / "daily.py") for note in each.notes]
-        return sorted(
-            {(os.path.basename(x.file), x.line) for x in notes if "runs once" in x.message}
-        )
+        try:
+            load(project / "daily.py")
+        except InvalidInput as error:
+            if not all("runs once" in each.message for each in error.problems):
+                raise
+            return sorted({(os.path.basename(x.file), x.line) for x in error.problems})
+        return []
 
     return publish
 
@@ -103,9 +105,35 @@ def publish(tmp_path):
         "def get(): return time.time()\n@workflow\ndef flow():\n with at_publish(): use(get())",
         "A = time.time()\n@workflow(dynamic=True)\ndef flow(): use(A)",
         "A = OUT.with_name('.env').exists()" + FLOW,
+        "A = time.time()\n@workflow\ndef flow():\n use(1)\n print(f'since {A}')",
+        "A = time.time() #!\n@workflow\ndef flow(): print(bool([use(A)]))",
+        "def log(text): print(time.ctime(), text)\n@workflow\ndef flow(): log('a'); use(1)",
     ],
 )
-def test_only_what_the_graph_depends_on_gets_a_warning(publish, source):
+def test_only_what_the_graph_depends_on_is_refused(publish, source):
+    lines = enumerate((HEAD + source).splitlines(), 1)
+    assert publish(source) == [("daily.py", number) for number, line in lines if "#!" in line]
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "print(f'{os.getpid()} starts at {time.strftime(\"%T\")}')",
+        "a = time.time()\nb = time.time() - a\nlogging.getLogger().info('%s', round(b, 2))",
+        "name = OUT.with_name(f'{time.time()}.log')\nlogging.FileHandler(name).close()",
+        "OUT.with_name('logs').mkdir(exist_ok=True)",
+        "print(len([use(time.time())])) #!",
+        "print(1); use(time.time()) #!",
+        "a = time.time() #!\nb = a + 1\nprint(a, b)\nuse(b)",
+        "a = time.time() #!\nif a: print(a)",
+        "a = time.time() #!\nprint(len([use(1)]) if a else 0)",
+        "print(a := time.time()) #!\nuse(a)",
+        "global A\nA = time.time() #!",
+        "print(OUT.write_text('a')) #!",
+    ],
+)
+def test_a_value_that_is_only_logged_is_not_frozen(publish, body):
+    source = "@workflow\ndef flow():\n use(0)\n " + body.replace("\n", "\n ")
     lines = enumerate((HEAD + source).splitlines(), 1)
     assert publish(source) == [("daily.py", number) for number, line in lines if "#!" in line]
 
@@ -126,7 +154,7 @@ def test_constants_of_other_modules(publish, source):
 
 
 @pytest.mark.parametrize(
-    ("source", "warnings"),
+    ("source", "problems"),
     [
         ("random.seed(1)\n@workflow\ndef flow(): use(random.random())", 0),
         ("random.seed()\n@workflow\ndef flow(): use(random.random())", 1),
@@ -134,11 +162,11 @@ def test_constants_of_other_modules(publish, source):
         ("class C:\n default = lambda: time.time()\nA = C.__name__" + FLOW, 0),
     ],
 )
-def test_a_module_that_was_imported_earlier(tmp_path, monkeypatch, source, warnings):
+def test_a_module_that_was_imported_earlier(tmp_path, monkeypatch, source, problems):
     (tmp_path / "imported_earlier.py").write_text(HEAD + source)
     monkeypatch.syspath_prepend(tmp_path)
     try:
-        assert len(importlib.import_module("imported_earlier").flow.trace().notes) == warnings
+        assert len(importlib.import_module("imported_earlier").flow.trace().problems) == problems
     finally:
         del sys.modules["imported_earlier"]
 
@@ -154,15 +182,10 @@ def test_a_progress_bar_may_give_its_lock_a_random_name(publish):
     assert not publish(f"{library}\n@workflow\ndef flow(): bar(); use(1)")
 
 
-def test_only_strict_refuses_even_in_a_project(publish, tmp_path):
-    (tmp_path / "project/grampus.yaml").write_text("project: shop\nformat: 3\nworkflows: [.]\n")
-    source = "def fetch(): return OUT.read_text()\n@workflow\ndef flow(): use(fetch())"
-    assert publish(source)
-    with tracing_with(strict=True):
-        with pytest.raises(InvalidInput, match=r"daily.py:8: .*read .*outside.*@task.*at_publish"):
-            publish(source)
-        assert not publish(f"@task\n{source}")
-        assert not publish("@workflow\ndef flow():\n with at_publish(): use(OUT.read_text())")
+def test_a_refusal_names_the_line_and_the_cures(publish, tmp_path):
+    publish("def fetch(): return OUT.read_text()\n@workflow\ndef flow(): use(fetch())")
+    with pytest.raises(InvalidInput, match=r"daily.py:8: .*read .*outside.*@task.*at_publish"):
+        load(tmp_path / "project/daily.py")
 
 
 def test_a_checkout_without_a_project_file_owns_its_files(publish, tmp_path):

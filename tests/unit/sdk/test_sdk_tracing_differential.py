@@ -62,9 +62,9 @@ def test_values_never_become_code(tmp_path: Path, call: str) -> None:
 @pytest.mark.parametrize(
     "body", ["show(str(date.today()))", "show(time.time())", "show(random.random())"]
 )
-def test_clocks_and_random_values_get_one_warning(tmp_path: Path, body: str) -> None:
-    (note,) = trace(tmp_path, body).notes
-    assert mentions([note], "runs once")
+def test_clocks_and_random_values_are_refused(tmp_path: Path, body: str) -> None:
+    (problem,) = trace(tmp_path, body).problems
+    assert mentions([problem], "runs once")
 
 
 def test_a_failed_expression_names_its_line(tmp_path: Path) -> None:

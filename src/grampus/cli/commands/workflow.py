@@ -70,7 +70,6 @@ def apply(
     A folder with a grampus.yaml is a project: it is deployed, as by `grampus deploy`."""
     from grampus.cli.publishing import print_versions, publish
     from grampus.sdk.loading.dag_files import has_airflow_file
-    from grampus.sdk.tracing.strictness import tracing_with
 
     paths = [Path(file) for file in files if file]
     if source is not None or any(is_project(path) or has_airflow_file(path) for path in paths):
@@ -85,11 +84,9 @@ def apply(
             "--prune, --take-over and --yes need a project: create one with `grampus init`"
         )
     if dry_run:
-        with tracing_with(strict=strict):
-            history.diff_files(connect, files, output)
+        history.diff_files(connect, files, output)
         return
-    with tracing_with(strict=strict):
-        loaded = load_all(files)
+    loaded = load_all(files)
     with connect() as client:
         answers = publish(client, loaded)
     if output is Format.json:
@@ -109,10 +106,8 @@ def validate(
 
     A folder with a grampus.yaml is read with its subfolders."""
     from grampus.domain.validation.datasets import mapped_writer_hints
-    from grampus.sdk.tracing.strictness import tracing_with
 
-    with tracing_with(strict=strict):
-        loaded = load_all(files, projects=True)
+    loaded = load_all(files, projects=True)
     _check_dated_reads(loaded)
     _note_outside_modules(loaded)
     for each in loaded:

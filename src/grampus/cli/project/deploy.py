@@ -28,12 +28,8 @@ Source = Annotated[
 DryRun = Annotated[
     bool, typer.Option("--dry-run", help="Print the plan with the differences; change nothing.")
 ]
-Strict = Annotated[
-    bool,
-    typer.Option(
-        "--strict", help="Fail if code outside tasks reads data or the clock, instead of warning."
-    ),
-]
+#: Publishing is always strict, so this changes nothing.
+Strict = Annotated[bool, typer.Option("--strict", hidden=True)]
 #: There is only one format, so this changes nothing.
 ProjectFormat = Annotated[int, typer.Option("--format", min=3, max=3, hidden=True)]
 Prune = Annotated[
@@ -100,7 +96,6 @@ def deploy(
     from grampus.sdk.deploying.reading import open_project
     from grampus.sdk.loading.dag_files import find_airflow_root
     from grampus.sdk.notices import labeled
-    from grampus.sdk.tracing.strictness import tracing_with
     from grampus.system.project_root import find_root
 
     if folder == "":
@@ -112,7 +107,7 @@ def deploy(
     here = Path(os.getcwd())
     root = folder or max(filter(None, (find_root(here), find_airflow_root(here))), default=".")
     # The user's modules may print while they are imported. That is not output of the command.
-    with connect() as client, stdout_to_stderr(), tracing_with(strict=strict):
+    with connect() as client, stdout_to_stderr():
         if rollback:
             name = source or open_project(Path(root)).file.name
             result = client.roll_back_deployment(name, dry_run=dry_run, take_over=take_over)

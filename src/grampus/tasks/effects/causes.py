@@ -6,6 +6,7 @@ import re
 import sys
 from _thread import get_ident
 from collections.abc import Iterator
+from itertools import takewhile
 from types import FrameType
 from typing import NamedTuple
 
@@ -31,8 +32,9 @@ _UNRELATED = frozenset((
     "mimetypes", "gettext", "sysconfig", "weakref",
 ))  # fmt: skip
 _UNRELATED_FUNCTIONS = ("__del__", "_get_default_tempdir")
+_LOGS = ("logging", "loguru", "structlog")
 #: These read the clock and the process's ID for their output. Their files and sockets do count.
-LOGGERS = frozenset(("logging", "loguru", "structlog", "rich", "tqdm", "ipykernel"))
+LOGGERS = frozenset((*_LOGS, "rich", "tqdm", "ipykernel"))
 _BOOKKEEPING = (Kind.CLOCK, Kind.TIMER, Kind.PROCESS, Kind.MACHINE)
 #: What libraries do in threads of their own, and the modules in which their caller waits for that.
 _DELEGATED = (Kind.DATABASE, Kind.NETWORK, Kind.PROGRAM, Kind.READ)
@@ -121,6 +123,12 @@ def _is_seeding_numpy(frame: FrameType) -> bool:
 
     line = linecache.getline(frame.f_code.co_filename, frame.f_lineno)
     return re.search(r"RandomState\((?!\)|None)", line) is not None
+
+
+def is_in_logger(own: OwnFiles) -> bool:
+    """Returns True if the user's code is waiting for a logger, which may open its file."""
+    frames = takewhile(lambda frame: not own.is_frame(frame), _stack(sys._getframe(1)))
+    return any(_module_of(frame).partition(".")[0] in _LOGS for frame in frames)
 
 
 def is_variable_used(own: OwnFiles, is_set: bool) -> bool:

@@ -22,7 +22,7 @@ class Counts(IntEnum):
 
 
 class Rule(NamedTuple):
-    #: In a graph's function: publishing warns, and `--strict` refuses.
+    #: In a graph's function: publishing is refused.
     graph: Counts
     #: The same, at the top level of a module, if the graph uses the value. Workers import the
     #: module again, so they repeat what it changes.

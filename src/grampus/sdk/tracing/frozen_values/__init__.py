@@ -1,1 +1,1 @@
-"""Warns about values that code outside tasks reads once, and that all runs of a graph share."""
+"""Refuses values that code outside tasks reads once, and that all runs of a graph share."""

@@ -1,4 +1,4 @@
-"""The warning for each line whose effect happens only when a workflow is published."""
+"""The problem for each line whose effect happens only when a workflow is published."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ _ADVICE = {
 _ACTIONS = (Kind.WRITE, Kind.FOLDER, Kind.SIGNAL, Kind.SLEEP)
 
 
-def warnings_for(effects: Iterable[Effect], workflow: Place) -> list[Problem]:
-    """Returns one warning for each line. Effects without a line get that of the `workflow`."""
+def problems_for(effects: Iterable[Effect], workflow: Place) -> list[Problem]:
+    """Returns one problem for each line. Effects without a line get that of the `workflow`."""
     first: dict[Place, Effect] = {}
     for effect in sorted(effects, key=lambda each: _ORDER.index(each.kind)):
         first.setdefault(effect.place or workflow, effect)

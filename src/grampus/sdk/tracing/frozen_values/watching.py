@@ -21,14 +21,18 @@ from grampus.sdk.tracing.frozen_values.earlier_import import (
     infer_effects,
     infer_seeds,
 )
-from grampus.sdk.tracing.frozen_values.messages import warnings_for
+from grampus.sdk.tracing.frozen_values.messages import problems_for
 from grampus.sdk.tracing.frozen_values.outline import outline_of
 from grampus.sdk.tracing.frozen_values.used_lines import UsedLines
 from grampus.system.project_root import find_root, project_of
+from grampus.tasks.effects.causes import is_in_logger
 from grampus.tasks.effects.kinds import Effect, Kind, Place
 from grampus.tasks.effects.own_files import OwnFiles, is_inside
 from grampus.tasks.effects.policy import CONSTANT, GRAPH, Column
 from grampus.tasks.effects.watcher import Watcher
+
+#: These change nothing, so they are harmless if their value is only logged.
+_READINGS = (Kind.CLOCK, Kind.TIMER, Kind.RANDOM, Kind.PROCESS, Kind.MACHINE, Kind.LOAD)
 
 
 class _Recording:
@@ -39,7 +43,7 @@ class _Recording:
         self.effects: dict[object, Effect] = {}
 
     def _add(self, effect: Effect) -> None:
-        if not OPEN_BLOCKS:
+        if not OPEN_BLOCKS and not is_in_logger(self.watcher.own):
             path = effect.path if effect.kind is Kind.DATASET else ""
             self.effects.setdefault((effect.kind, effect.place, effect.statement, path), effect)
 
@@ -120,13 +124,13 @@ class GraphEffects(_Recording):
         with self.watcher.calling(function, args, kwargs):
             yield
 
-    def warnings(
+    def problems(
         self, functions: Iterable[FunctionType], declared: tuple[str, int], tasks: Iterable[Task]
-    ) -> list[Problem]:
-        """`functions` ran while the graph was built. `declared` is the module and the line of
-        the statement that has created the workflow."""
+    ) -> tuple[list[Problem], list[Problem]]:
+        """Returns the refusals and the notes. `functions` ran while the graph was built. `declared`
+        is the module and the line of the statement that has created the workflow."""
         if not self._is_on:
-            return []
+            return [], []
         # Imported here, because tasks import this module too.
         from grampus.sdk.checkout.local_output import LocalRecord, has_local_output
 
@@ -153,9 +157,11 @@ class GraphEffects(_Recording):
             for code, names in (*ran, *self.watcher.profiled_code()):
                 used.add_function(code, names)
             found += used.select(on_import, self._infer(used) if self._import is None else [])
-        return warnings_for(
-            (each for each in found if counts(each) and not _is_intended(each)), self._place
-        )
+        found = [x for x in found if counts(x) and not _is_intended(x) and not _is_logged(x)]
+        # A folder gives the graph no value, and a task that misses it fails by itself.
+        folders = [each for each in found if each.kind is Kind.FOLDER]
+        others = [each for each in found if each.kind is not Kind.FOLDER]
+        return problems_for(others, self._place), problems_for(folders, self._place)
 
     def _dataset_folders(self, tasks: Iterable[Task]) -> set[Path]:
         """A task's folders start at its project or its file, and those of `local()` here."""
@@ -175,6 +181,12 @@ def _is_intended(effect: Effect) -> bool:
     """Some effects are only found after their `at_publish()` block has ended."""
     places = filter(None, (effect.place, effect.statement))
     return any(each.line in outline_of(each.file).intended for each in places)
+
+
+def _is_logged(effect: Effect) -> bool:
+    if effect.place is None or effect.kind not in _READINGS:
+        return False
+    return effect.place.line in outline_of(effect.place.file).only_logged
 
 
 def _project_of(file: Path) -> Path:
