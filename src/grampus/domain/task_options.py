@@ -61,6 +61,7 @@ TASK_OPTIONS = {
     "image":        Option(8,   True,  "yes",  False,  True,  False,  "warns"),
     "mounts":       Option(8,   True,  "yes",  False,  True,  False,  "warns"),
     "files":        Option(8,   True,  "no",   False,  False, False,  "applies"),
+    "scratch":      Option(15,  True,  "no",   False,  True,  False,  "cluster"),
     "mlflow":       Option(8,   True,  "no",   False,  False, False,  "applies"),
     "cache":        Option(9,   True,  "no",   False,  False, True,   "cluster"),
     "keep":         Option(9,   False, "no",   True,   True,  True,   "cluster"),

@@ -578,6 +578,8 @@ class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     batch: int | None = None
     #: Its members form a cluster of this engine, and only member 0 runs its code.
     engine: Literal["dask", "ray", "spark"] | None = None
+    #: Patterns, as in a `.gitignore`, of the files in its folder that are deleted with it.
+    scratch: tuple[str, ...] = ()
 
     @property
     def served(self) -> Serve | None:

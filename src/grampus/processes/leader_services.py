@@ -82,6 +82,7 @@ from grampus.scheduler.workers.package_pins import PackagePins
 from grampus.scheduler.workers.power_cut_warnings import PowerCutWarnings
 from grampus.scheduler.workers.reports import ReportWriter
 from grampus.scheduler.workers.task_inputs import read_invocation
+from grampus.scheduler.workers.unlisted_files import UnlistedTotals
 from grampus.server.alerts.delivery import Delivery
 from grampus.server.alerts.heartbeat_calls import HeartbeatDriver
 from grampus.server.alerts.sender import NotificationSender
@@ -195,6 +196,7 @@ class LeaderServices:
         )
         self.report_writer = ReportWriter(self.proposer, self.clock)
         self.report_writer.knows_dates = partial(queries.has_version, DATES_VERSION)
+        self.report_writer.check_unlisted = UnlistedTotals(queries).check
         attempts = config.data / "worker" / "attempts"
         self._log_store: AsyncLogStore | None = None
         self._log_repair: LogRepair | None = None

@@ -125,7 +125,7 @@ class Invocation(Struct, frozen=True, array_like=True):
     #: Whether other tasks use its result, and its files. Losing a part of them then fails it.
     result_is_read: bool = False
     files_are_read: bool = False
-    #: True in a trial or job: files that it leaves in its folder stay on the worker.
+    #: True in a trial or job: files in its folder that aren't kept stay on the worker.
     holds_leftovers: bool = False
     #: If it resumes from a checkpoint: the archive with the files of its earlier attempts, or "",
     #: and the numbers of those that were lost with their files.
@@ -300,6 +300,8 @@ class Report(Struct, frozen=True, array_like=True, tag="report"):
     transfers: Transfers | None = None
     #: `tick` or `tick_start` if the task has read that from `context()`.
     read_tick: Annotated[str, Meta(max_length=20)] = ""
+    #: The bytes of `files` that are there for files which nobody has listed.
+    unlisted: Count = 0
 
 
 class Reports(Struct, frozen=True, array_like=True, tag="reports"):

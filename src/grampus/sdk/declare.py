@@ -215,6 +215,7 @@ class TaskFunction(HasTarget, Generic[P, R]):
         image: str | None = None,
         mounts: Sequence[str] | str | None = None,
         files: Sequence[str] | str | None = None,
+        scratch: Sequence[str] | str | None = None,
         mlflow: bool | None = None,
         cache: bool | Duration | None = None,
         keep: Duration | None = None,
@@ -293,6 +294,7 @@ def task(
     image: str | None = None,
     mounts: Sequence[str] | str | None = None,
     files: Sequence[str] | str | None = None,
+    scratch: Sequence[str] | str | None = None,
     mlflow: bool | None = None,
     cache: bool | Duration | None = None,
     keep: Duration | None = None,
@@ -337,6 +339,7 @@ def task(
     image: str | None = None,
     mounts: Sequence[str] | str | None = None,
     files: Sequence[str] | str | None = None,
+    scratch: Sequence[str] | str | None = None,
     mlflow: bool | None = None,
     cache: bool | Duration | None = None,
     keep: Duration | None = None,
@@ -398,6 +401,8 @@ def task(
     `image`: the container image to run in. Default: none.
     `mounts`: paths on the worker to mount in the container. Default: none.
     `files`: patterns for output files to keep with the run. Default: none.
+    `scratch`: patterns for the files that nobody needs, as in a `.gitignore`. Other files that the
+        task leaves in its folder are kept for the workflow's authors. Default: none.
     `mlflow`: sends what the MLflow client logs to this task's metrics and files. Default: False.
     `keep`: deletes its large result and its files this long after the run succeeds. Default: they
         last as long as the run.

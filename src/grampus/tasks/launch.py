@@ -85,6 +85,8 @@ class InvocationFields(Protocol):
     @property
     def files_are_read(self) -> bool: ...
     @property
+    def result_is_read(self) -> bool: ...
+    @property
     def is_guarded(self) -> bool: ...
     @property
     def later_uses(self) -> bytes: ...
@@ -455,6 +457,7 @@ def _with_runner(
         outlined=invocation.outlined,
         passes_exception=invocation.passes_exception,
         files_are_read=invocation.files_are_read,
+        result_is_read=invocation.result_is_read,
         later_uses=invocation.later_uses,
         is_guarded=invocation.is_guarded,
         scratch=scratch,

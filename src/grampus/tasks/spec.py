@@ -72,6 +72,7 @@ class Spec(Struct, frozen=True, kw_only=True):
     #: See `protocol.Invocation`.
     outlined: bool = False
     files_are_read: bool = False
+    result_is_read: bool = False
     later_uses: bytes = b""
     passes_exception: bool = False
     is_guarded: bool = True

@@ -40,14 +40,15 @@ def test_the_answers_work(reader, tmp_path):
     assert reader.type("grampus run logs last call").split()[-1] == "*" * len(in_vault)
 
 
-def test_a_left_folder_is_named_once_and_scratch_not_at_all(reader):
+def test_a_left_folder_is_kept_and_scratch_is_not(reader):
     with (reader.folder.parent / "grampus.yaml").open("a") as project:
         project.write("scratch: [.cache]\n")
     task = {"shell": "mkdir .cache out; touch .cache/a out/a out/b"}
     workflow = {"workflow": "litter", "tasks": {"a": task, "b": task | {"after": "a"}}}
     (reader.folder / "litter.yaml").write_text(json.dumps(workflow))
-    output = reader.type("grampus run start litter.yaml --wait")
-    assert "warning: a; b: its folder was deleted with files in out/. " in output
+    assert "warning" not in reader.type("grampus run start litter.yaml --wait")
+    listing = reader.type("grampus run files last a")
+    assert ("out/b" in listing, ".cache" in listing) == (True, False)
 
 
 @pytest.mark.peers

@@ -1,9 +1,10 @@
-"""No output disappears behind a success: the task fails, or the run has a warning."""
+"""No output disappears behind a success: it is kept, or the task fails."""
 
 import json
 import re
 from pathlib import Path
 
+import httpx
 import pytest
 
 from grampus.errors import GrampusError, Refused
@@ -34,6 +35,10 @@ def run_tasks(ground, client):
 
 def printed(client, run, task):
     return "".join(piece.text for piece in client.logs(run, task))
+
+
+def kept(client, run, task):
+    return [each.name for each in client.files(run, task).items]
 
 
 def held_folder(text):
@@ -79,10 +84,67 @@ def test_a_link_fails_only_a_task_whose_files_are_read(run_tasks):
     assert "out/last: it is a link" in run.warnings[0].text
 
 
-def test_a_misspelled_name_warns_and_holds_the_file(run_tasks):
+def test_a_misspelled_name_warns_and_keeps_the_file(client, run_tasks):
     run = run_tasks(a={"shell": "touch model.pth", "files": ["model.pt"]})
     assert "model.pt: no file" in run.warnings[0].text
-    assert (held_folder(run.warnings[1].text) / "model.pth").exists()
+    assert kept(client, run, "a") == ["model.pth"]
+
+
+def test_unlisted_files_are_kept_without_credentials_and_reach_no_other_task(client, run_tasks):
+    client.secrets.put("key", "correct horse battery")
+    command = (
+        'mkdir out .aws logs; touch model.bin out/a out/.env .aws/c logs/x; echo "$KEY" > config'
+    )
+    env = {"KEY": "{{ secrets.key }}"}
+    run = run_tasks(
+        a={"shell": command, "files": ["out"], "scratch": "logs", "env": env},
+        b={"shell": "cd {{ tasks.a.files }}; find . -type f"},
+        named={"shell": "mkdir out; touch out/.env", "files": ["out", "out/.env"]},
+    )
+    assert kept(client, run, "a") == ["model.bin", "out/a"]
+    assert kept(client, run, "named") == ["out/.env"]
+    assert printed(client, run, "b") == "./out/a\n"
+    assert [each.text.split(": ")[0] for each in run.warnings] == [
+        "did not keep out/.env, .aws",
+        "did not keep config",
+    ]
+
+
+def test_unlisted_files_beyond_the_limit_fail_their_task(client, run_tasks):
+    command = "truncate -s 1025M big"
+    run = run_tasks(a={"shell": command, "retry": 2}, b={"shell": command, "scratch": ["b*"]})
+    [attempt] = client.task(run, "a").attempts
+    assert all(word in attempt.error for word in ("big", "1 GiB", "`files`", "`scratch`"))
+    assert (held_folder(attempt.error) / "big").exists()
+    assert (client.task(run, "b").state, kept(client, run, "b")) == ("SUCCEEDED", [])
+
+
+@pytest.mark.parametrize("reuse", [False, True, "run"])
+def test_a_function_keeps_what_it_leaves_in_any_process(ground, client, reuse):
+    text = RETURNS.format(result="1", options=f"reuse={reuse!r}", reader="read(value)")
+    for _ in range(3):  # Later runs may start in other ways.
+        run = client.start(ground.write("paths.py", text), wait=True)
+        assert (kept(client, run, "write"), run.warnings) == (["out/a"], ())
+        assert kept(client, run, "read") == []
+
+
+def test_only_authors_see_unlisted_files(tmp_path):
+    ground = Ground(tmp_path)
+    tasks = {"a": {"shell": "echo 1 > listed; echo 2 > other", "files": ["listed"]}}
+    flow = ground.write("flow.yaml", json.dumps({"workflow": "flow", "tasks": tasks}))
+    with ground.up(), ground.client() as client:
+        run = client.start(flow, wait=True)
+        for name, role, pattern in (("ann", "author", "flow"), ("bob", "operator", "*")):
+            client.users.add(name, role, pattern, login=False)
+            token = client.tokens.create(name, user=name).token
+            with httpx.Client(base_url=ground.url) as web:
+                files, login = f"/api/v1/runs/{run.id}/tasks/a/files", f"Bearer {token}"
+                items = web.get(files, headers={"Authorization": login}).json()["items"]
+                read = web.get(f"{files}/other", headers={"Authorization": login})
+                base = items[0]["url"].removesuffix("listed")
+                assert web.get(f"{base}.grampus-unlisted/other").status_code == 404
+                seen = len(items), read.status_code, web.get(f"{base}other").status_code
+            assert seen == ((2, 200, 200) if role == "author" else (1, 404, 404))
 
 
 def test_a_task_that_loses_nothing_has_no_warning(client, run_tasks):
@@ -96,9 +158,9 @@ def test_a_task_that_loses_nothing_has_no_warning(client, run_tasks):
 
 
 def test_every_view_shows_the_same_warning(ground, client, run_tasks):
-    run = run_tasks(a={"shell": "echo {{ item }} > rows.csv", "map": [1, 2, 3]})
+    run = run_tasks(a={"shell": "echo {{ item }} > .env", "map": [1, 2, 3]})
     [warning] = run.warnings
-    assert "deleted with rows.csv" in warning.text
+    assert "did not keep .env" in warning.text
     assert warning.count == 3
     assert warning.text in ground.cli("run", "wait", run.id).stderr
     assert warning.text in ground.cli("run", "show", run.id).stdout
@@ -108,8 +170,8 @@ def test_every_view_shows_the_same_warning(ground, client, run_tasks):
 
 def test_one_task_cannot_crowd_out_the_warnings_of_another(run_tasks):
     run = run_tasks(
-        a={"shell": "touch {{ item }}", "map": list(range(15))},
-        b={"shell": "touch last", "after": ["a"]},
+        a={"shell": "touch .env.{{ item }}", "map": list(range(15))},
+        b={"shell": "touch .netrc", "after": ["a"]},
     )
     assert len(run.warnings) == 12
     assert (run.warnings[10].count, run.warnings[11].task) == (5, "b")
@@ -179,7 +241,7 @@ def paths():
         ("(str(out.resolve()), 1j)", "", "read(value)", "fails"),
         ("[str(out.resolve()), 'x' * 20_000]", "", "read(value)", "fails"),
         ("out", "", "", "passes"),
-        ("str(out.resolve())", "", "", "warns"),
+        ("str(out.resolve())", "", "", "passes"),
         ("out", "files=['out']", "read(value, files(value))", "passes"),
         ("Path('/usr')", "files=['out']", "read(value)", "passes"),
     ],
@@ -285,7 +347,7 @@ def test_a_restarted_worker_still_notices_what_is_left(tmp_path):
         node.kill()
         (tmp_path / "go").touch()
         with ground.up(), ground.client() as client:
-            assert "deleted with rows" in client.wait(run).warnings[0].text
+            assert kept(client, client.wait(run), "a") == ["rows"]
     finally:
         ground.kill_all()
 
@@ -327,10 +389,9 @@ def returning(ground):
         return client.start(ground.write("returning.py", RETURNING), wait=True)
 
 
-def test_a_shell_task_names_what_it_adds_beside_a_received_path(returning):
-    (warning,) = returning.warnings
-    assert warning.task == "index"
-    assert "deleted with beside. " in warning.text  # Nobody uses the original folder afterward.
+def test_a_shell_task_keeps_what_it_adds_beside_a_received_path(client, returning):
+    assert returning.warnings == ()  # Nobody uses the original folder afterward.
+    assert kept(client, returning, "index") == ["beside-inputs/beside"]
 
 
 def test_returned_paths_are_downloaded(ground, returning, tmp_path):

@@ -166,11 +166,9 @@ def test_lists_of_references_can_be_nested(client):
 def test_nothing_beside_an_input_vanishes_in_silence(client):
     run = client.start("careless", wait=True)
     assert run.state == "SUCCEEDED", run.reason
-    changed, beside, as_string = sorted(run.warnings, key=lambda w: (w.task == "pick", w.text))
-    assert (changed.task, beside.task, as_string.task) == ("plot", "plot", "pick")
+    [changed] = run.warnings
     assert "changed its copy of `folder`" in changed.text
-    assert "deleted with out.zip. " in beside.text
-    assert "out/n.txt as a string" in as_string.text
+    assert [each.name for each in client.files(run, "plot").items] == ["beside-inputs/out.zip"]
 
 
 def test_a_copy_with_its_old_timestamp_is_not_taken_for_a_project_file(client):

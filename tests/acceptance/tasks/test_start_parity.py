@@ -88,6 +88,7 @@ HARMLESS = {
     "retry": 1, "timeout": "10m", "poll": "1s", "lease": "5m", "slots": 1, "priority": 5,
     "max_lost": 1, "grace": "5s", "keep": "1d", "description": "A probe.", "secrets": ["token"],
     "group": "default", "files": ["settings.txt"], "requires": ["numpy"], "task_group": "probes",
+    "scratch": ["logs"],
 }  # fmt: skip
 BOOKED = {"resources": {"memory": "1G"}, "stall": "9m", "preemptible": True, "checkpoints": True}
 CASES = {

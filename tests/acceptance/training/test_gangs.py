@@ -54,7 +54,7 @@ SHARDS = """
 workflow: shards
 tasks:
   write:
-    shell: mkdir out; cd out; echo $RANK >part-$RANK; echo same >config; echo log$RANK >log
+    shell: mkdir out; cd out; echo $RANK >part-$RANK; echo same >config; echo log$RANK >../log
     nodes: 2
     files: [out]
   late: {shell: '[ $RANK = 0 ] || echo late >late', nodes: 2, files: [late, typo]}
@@ -123,7 +123,7 @@ def check_files_of_all_members(ground, client, folder):
     script = "echo $RANK | tee log >part-$RANK.csv"
     done = ground.cli("submit", "--no-folder", "--nodes", "2", "--", "sh", "-c", script)
     assert "kept 3 files" in done.stderr
-    assert "different versions of log." in done.stderr
+    assert "different versions of log," in done.stderr
     done = ground.cli("run", "files", "last", "--to", str(folder / "res"))
     saved = {each.name: each.read_text() for each in (folder / "res").iterdir()}
     assert saved == {"log": "0\n", "part-0.csv": "0\n", "part-1.csv": "1\n"}
@@ -132,18 +132,19 @@ def check_files_of_all_members(ground, client, folder):
     def check(run):
         run = client.wait(run, timeout=90)
         log = "".join(piece.text for piece in client.logs(run, "read"))
-        assert log.split() == ["same", "log0", "0", "1", "late"], run.reason
-        assert "different versions of out/log." in str(run.warnings)
+        assert log.split() == ["same", "0", "1", "late"], run.reason
         assert [each.name for each in client.files(run, "late").items] == ["late"]
         assert len(client.files(run, "write.0").items) == 3
         unmatched = "typo: no file in the task's folder matches"
         assert client.files(run, "late").left_out == [unmatched]
-        assert [each.text for each in run.warnings][:-1] == [f"did not keep {unmatched}"]
+        assert [each.text for each in run.warnings] == [f"did not keep {unmatched}"]
         headers = {"Authorization": f"Bearer {(ground.data / 'token').read_text().strip()}"}
         listing = httpx.get(f"{ground.url}/api/v1/runs/{run.id}/tasks/write/files", headers=headers)
-        assert httpx.get(ground.url + listing.json()["items"][-1]["url"]).text == "1\n"
+        assert httpx.get(ground.url + listing.json()["items"][-1]["url"]).text == "log1\n"
         return run
 
+    clashing = ground.write("clash.yaml", SHARDS.replace("../log", "log"))
+    assert "different versions of out/log," in client.start(clashing, wait=True).reason
     first = check(client.start(ground.write("shards.yaml", SHARDS)))
     ground.cli("run", "debug", first.id, "read", "--to", str(folder / "case"))
     assert (folder / "case/inputs/write/out/part-1").exists()

@@ -4,15 +4,21 @@ from __future__ import annotations
 
 import asyncio
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
+from msgspec import msgpack
 
 from grampus.domain.run import AttemptState
+from grampus.domain.training.outcome import KeptFiles
+from grampus.domain.training.unlisted_files import MAX_UNLISTED_BYTES
+from grampus.domain.workflow import Shell, Task
 from grampus.errors import NoQuorum, ProtocolError
 from grampus.ledger.runs.commands import ReportAttempt
 from grampus.ledger.services.commands import ReportHealth
 from grampus.protocol import Ack, EndpointHealth, Health, HealthAck, Report
 from grampus.scheduler.workers.reports import ReportWriter
+from grampus.scheduler.workers.unlisted_files import UnlistedTotals
 from tests.unit.scheduler.test_scheduler_workers_connections import Clock, Line, a_roster, register
 
 
@@ -81,3 +87,24 @@ def test_a_worker_can_report_only_the_health_of_its_own_endpoints() -> None:
             roster.on_messages(worker, [Health(8, [EndpointHealth(2, 1, True, 4000)])])
 
     asyncio.run(scenario())
+
+
+def test_unlisted_files_fail_the_attempt_that_takes_its_run_over_the_limit() -> None:
+    third, queries = MAX_UNLISTED_BYTES // 3, Mock()
+    queries.database.value.side_effect = lambda sql, key: f"run of session {key[0]}"
+    # An earlier leader has recorded a third of the limit, and a task's listed files.
+    stored = msgpack.encode(KeptFiles("a", third, 1))
+    queries.database.query.return_value = [(0, stored), (1, stored)]
+    queries.run_inputs.return_value = "flow", 1
+    queries.graph().task = [Task("a", Shell("")), Task("b", Shell(""), files=("x",))].__getitem__
+    check = UnlistedTotals(queries).check
+
+    def report(session: int, n: int, listed: int = 0) -> Report:
+        files = KeptFiles("b", third + listed, 1)
+        return check(Report(session, n, AttemptState.SUCCEEDED, 5, files=files, unlisted=third))
+
+    fitting = [report(7, 1), report(7, 1), report(7, 2), report(8, 1), report(7, 2)]
+    assert {each.state for each in fitting} == {AttemptState.SUCCEEDED}
+    failed = report(7, 3)
+    assert (failed.state, failed.files, "`scratch`" in failed.error) == ("FAILED", None, True)
+    assert report(7, 4, listed=9).files is not None

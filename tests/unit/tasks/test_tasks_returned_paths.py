@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.reports.run_warnings import warn_if_killed
 from grampus.tasks.results import returned_paths
 from grampus.tasks.tracebacks.missing_paths import explain_missing_path
@@ -45,18 +46,25 @@ def test_only_paths_that_exist_in_its_own_folder_are_recorded(top, monkeypatch):
     assert stream(top) == [{"returned_paths": {a: a, b: b, "c": c}}]
 
 
-def test_new_files_beside_an_input_are_named_unless_they_travel(top):
-    names = "given", "carried", "lost", "__pycache__/x.pyc"
+def test_new_files_beside_an_input_move_to_the_tasks_folder_unless_they_travel(top):
+    names = "given", "carried", "new", "__pycache__/x.pyc"
     given, carried, *_ = write(top / "s/input.0/own", *names)
     write(top, "s2/input.0/own/earlier")
     returned_paths.UNPACKED.update({f"{top}/s/input.0": {"own/given"}, f"{top}/s2/input.0": set()})
-    returned_paths.check_input_folders([given, f"{top}/s/other"], f"{top}/s", {carried})
-    assert [line["warning"].split(". ")[0] for line in stream(top)] == [
-        "its copy of an input was deleted with lost",
-        "it returned the path of given as a string, but other tasks can't see its copy of that"
-        " input",
-    ]
+    spec = SimpleNamespace(scratch=f"{top}/s", result_is_read=False)
+    returned_paths.check_input_folders([given], spec, {carried}, f"{top}/7")
+    assert [each.name for each in (top / "7/beside-inputs").iterdir()] == ["new"]
     assert returned_paths.UNPACKED == {}
+
+
+def test_another_task_gets_no_string_that_leads_to_an_input(top):
+    result = [f"{top}/s/other", *write(top / "s/input.0/own", "given")]
+    spec = SimpleNamespace(scratch=f"{top}/s", result_is_read=True, is_guarded=False)
+    returned_paths.check_input_folders(result, spec, set(), "")
+    assert "the path of given as a string" in stream(top)[0]["warning"]
+    spec.is_guarded = True
+    with pytest.raises(TaskFailure, match="the path of given as a string"):
+        returned_paths.check_input_folders(result, spec, set(), "")
 
 
 def test_the_worker_finds_what_a_shell_command_has_added_to_its_inputs(top):
@@ -64,10 +72,10 @@ def test_the_worker_finds_what_a_shell_command_has_added_to_its_inputs(top):
     returned_paths.UNPACKED[f"{top}/input.0"] = {"own/a", "own/b"}
     returned_paths.UNPACKED[f"{top}/input.1"] = {"own/c"}
     returned_paths.record_received_files()
-    assert returned_paths.check_recorded_folders(str(top), str) == []
-    write(top, "input.0/own/c", "input.1/own/a")
-    [warning] = returned_paths.check_recorded_folders(str(top), str.upper)
-    assert warning.startswith("its copy of an input was deleted with A, C. ")
+    assert returned_paths.files_beside_inputs(str(top)) == {}
+    new = write(top, "input.0/own/d", "input.1/own/d")
+    names = "beside-inputs/d", "beside-inputs/1/d"
+    assert returned_paths.files_beside_inputs(str(top)) == dict(zip(names, new, strict=True))
 
 
 def test_a_warning_is_withdrawn_only_when_its_block_finishes(top):

@@ -105,10 +105,27 @@ DELETED, LEFT = "its folder was deleted", "left model.pt on its"
         ({"holds_leftovers": True, "exit": NOT_YET_EXIT}, 500, False, []),
     ],
 )
-def test_files_that_nobody_asked_for(attempt, end, free, has_secrets, warnings):
+def test_the_unlisted_files_of_an_earlier_version(attempt, end, free, has_secrets, warnings):
     attempt.free, attempt.staged.has_secrets = free, has_secrets
     assert gists(attempt.end(**end).warnings) == warnings
     assert (attempt.held / "model.pt").exists() == (warnings == [LEFT])
+
+
+@pytest.mark.parametrize(
+    ("end", "free", "is_packed", "warnings"),
+    [
+        ({}, 500, True, []),
+        ({"holds_leftovers": True}, 500, True, []),
+        ({"scratch": ("*.pt",)}, 500, False, []),
+        ({"exit": 1}, 500, False, []),
+        ({"holds_leftovers": True, "is_job": True}, 500, False, [LEFT]),
+        ({"holds_leftovers": True, "is_job": True}, 100, True, []),
+    ],
+)
+def test_the_unlisted_files_of_a_success_are_kept(attempt, end, free, is_packed, warnings):
+    attempt.free, attempt.tracking.keep_files.return_value = free, attempt.archive("blob")
+    read = attempt.end(is_guarded=True, **end)
+    assert (read.files is not None, gists(read.warnings)) == (is_packed, warnings)
 
 
 @pytest.mark.parametrize(("exit", "warnings"), [(0, ["did not keep *.csv:", LEFT]), (1, [])])
@@ -209,36 +226,12 @@ def test_a_result_that_points_to_a_file_of_its_own_folder_fails(attempt, path, f
     assert (read.broken, read.error.startswith("its result points to model.pt")) == (fails, fails)
 
 
-@pytest.mark.parametrize(
-    ("file", "datasets", "advice"),
-    [
-        ("db/shop.duckdb", (), 'make their folder a dataset: writes={"NAME": "db"}'),
-        ("state.json", (), 'write them to data/ and make that a dataset: writes={"NAME": "data"}'),
-        ("state.json", ("db",), "write them to a folder in `writes`"),
-        ("db/shop.duckdb", ("db",), None),
-    ],
-)
-def test_the_warning_about_deleted_files_points_to_writes(attempt, file, datasets, advice):
-    (attempt.folder / "db").mkdir()
-    (attempt.folder / "model.pt").rename(attempt.folder / file)
-    warnings = attempt.end(datasets=datasets).warnings
-    assert [each.partition("next run, ")[2] for each in warnings] == ([advice] if advice else [])
-
-
 @pytest.mark.parametrize(("file", "fails"), [("model.pt", True), ("db/shop.duckdb", False)])
 def test_a_result_may_point_into_a_dataset(attempt, file, fails):
     (attempt.folder / "db").mkdir()
     (attempt.folder / "db/shop.duckdb").touch()
     flags = {"result_is_read": True, "shown": "/var/w", "datasets": ("db",)}
     assert attempt.end(as_json(f"/var/w/{file}"), **flags).broken == fails
-
-
-def test_mlflows_local_store_gets_its_own_advice(attempt):
-    (attempt.folder / "mlruns").mkdir()
-    for name in ("mlflow.db", "mlruns/MLmodel"):
-        Path(attempt.folder, name).touch()
-    [warning] = attempt.end(as_json("")).warnings
-    assert "set `mlflow: true` on the task" in warning
 
 
 def test_files_that_the_result_carries_are_no_leftovers(attempt):
@@ -268,15 +261,13 @@ def test_a_link_is_a_loss_only_if_a_task_reads_the_files(
     )
 
 
-def test_a_dangling_path_is_only_a_warning_if_no_task_reads_the_result():
-    loss, warnings = judge(FolderRecord("/w"), [], ["a"], True, str)
-    assert (loss, gists(warnings)) == ("", ["its result points to"])
+def test_a_dangling_path_is_harmless_if_no_task_reads_the_result():
+    assert judge(FolderRecord("/w"), [], ["a"], True, str) == ("", [])
 
 
 @pytest.mark.parametrize(
     ("given", "kept", "result_is_read", "files_are_read", "dangles"),
     [
-        ("out", "ab", False, False, False),
         ("out", "ab", True, True, False),
         ("out", "ab", True, False, True),
         ("out", "a", True, True, True),
@@ -348,7 +339,6 @@ def test_a_folder_is_named_once_unless_it_is_scratch(attempt, scratch, named):
     attempt.staged.source = str(attempt.top / "code")
     warnings = attempt.end().warnings
     assert [text.split(". ")[0] for text in warnings] == [f"{DELETED} with {named}"] * bool(named)
-    assert all("under `scratch`" in text for text in warnings)
 
 
 def test_a_result_that_points_into_scratch_is_still_a_loss(attempt):

@@ -86,7 +86,8 @@ _IMAGE = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.:/@+-]{0,499}\Z")
 
 
 def check_resources(task: Task) -> Iterator[Fault]:
-    """Yields the faults of the options in KINDS_WITH."""
+    """Yields the faults of `scratch`, and of the options in KINDS_WITH."""
+    yield from _check_scratch(task)
     given = [option for option in KINDS_WITH if is_set(task, option)]
     if not given or isinstance(task.action, StartWorkflow | Approve):
         return  # These two refuse all options of attempts.
@@ -277,6 +278,14 @@ def _check_files(task: Task) -> Iterator[Fault]:
         if not pattern.strip() or pattern.startswith(("/", "~")) or not _is_plain_path(pattern):
             allowed = "patterns such as report.html or plots/*, without `..` and templates"
             yield "files", "not a path in the task's working directory", repr(pattern)[:80], allowed
+
+
+def _check_scratch(task: Task) -> Iterator[Fault]:
+    yield from _check_count("scratch", task.scratch)
+    for pattern in task.scratch:
+        if not pattern.strip("! ") or "\\" in pattern or not _is_plain_path(pattern):
+            allowed = "patterns such as logs or *.tmp, without `..`, backslashes and templates"
+            yield "scratch", "not a path in the task's own folder", repr(pattern)[:80], allowed
 
 
 def _is_plain_path(path: str) -> bool:

@@ -50,6 +50,8 @@ class ReportWriter:
         self.on_acknowledged: Callable[[int, list[int]], None] = lambda session, numbers: None
         #: Says whether the ledger can record that a task has read its tick.
         self.knows_dates: Callable[[], bool] = lambda: False
+        #: Returns a report that has unlisted files as it is to be recorded.
+        self.check_unlisted: Callable[[Report], Report] = lambda report: report
         self._proposer = proposer
         self._clock = clock
         #: Reports that are not proposed yet, each with its connection and the time of the reported
@@ -66,6 +68,8 @@ class ReportWriter:
         """Queues reports. Each comes with the age of the reported event, in ms."""
         room, now = MAX_WAITING_REPORTS - len(self._waiting), self._clock.now()
         for report, ago in reports[: max(room, 0)]:
+            if isinstance(report, Report) and report.unlisted:
+                report = self.check_unlisted(report)
             if isinstance(report, ReportHealth) or not _has_long_list(report):
                 self._waiting.append((connection, report, now - ago))
                 self._wake.set()

@@ -388,6 +388,7 @@ OPTIONS: dict[str, Convert] = {
     "image": text,
     "mounts": paths,
     "files": paths,
+    "scratch": paths,
     "mlflow": boolean,
     "cache": cache,
     "keep": duration,

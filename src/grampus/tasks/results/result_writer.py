@@ -59,7 +59,7 @@ def write_result(output: str, result: Any, spec: Spec, folder: str) -> None:
     if UNPACKED:
         from grampus.tasks.results.returned_paths import check_input_folders
 
-        check_input_folders(result, spec.scratch, carried)
+        check_input_folders(result, spec, carried, folder)
     if names_folder or paths:
         from grampus.tasks.results.returned_paths import record_returned_paths
 

@@ -10,13 +10,18 @@ from __future__ import annotations
 import dataclasses
 import json
 import os
-from collections.abc import Callable, Iterable, Iterator
+import shutil
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path, PurePath
 
+from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.domain.tracking.metric_lines import RETURNED_FIELD
+from grampus.domain.training.unlisted_files import BESIDE_INPUTS
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.reports.run_warnings import warn
 from grampus.tasks.secret_values import held
+from grampus.tasks.spec import Spec
 from grampus.tasks.values.carried_files import UNPACKED, original_name
 
 _MAX_PATHS = 100
@@ -47,21 +52,27 @@ def record_returned_paths(
             file.write(json.dumps({RETURNED_FIELD: found}) + "\n")
 
 
-def check_input_folders(result: object, scratch: str, carried: set[str]) -> None:
-    """Warns of new files beside the attempt's inputs that aren't `carried` by its result, and of
-    strings in the result that lead there."""
+def check_input_folders(result: object, spec: Spec, carried: set[str], folder: str) -> None:
+    """Moves the new files beside the attempt's inputs that aren't `carried` by its result to its
+    own `folder`, where the worker finds them. Raises TaskFailure if another task would get a string
+    that leads to an input."""
+    scratch = spec.scratch
     # A reused process may still have the folders of an attempt that failed.
     received = {top: names for top, names in UNPACKED.items() if top.startswith(f"{scratch}/")}
     UNPACKED.clear()
-    new = (path for top, names in received.items() for path in _new_files(top, names))
-    if lost := [path for path in new if path not in carried]:
-        warn(f"{_describe_lost(_name(lost))}, or return their Path")
+    new = [path for top, names in received.items() for path in _new_files(top, names)]
+    for name, path in _by_kept_name(path for path in new if path not in carried).items():
+        os.makedirs(os.path.dirname(f"{folder}/{name}"), exist_ok=True)
+        shutil.move(path, f"{folder}/{name}")
     below = (text for text in _texts_in(result) if text.startswith(f"{scratch}/"))
-    if dangling := [text for text in below if original_name(text)]:
-        warn(
+    if spec.result_is_read and (dangling := [text for text in below if original_name(text)]):
+        text = (
             f"it returned the path of {_name(dangling)} as a string, but other tasks can't see its"
             " copy of that input. Return a Path, which brings its content"
         )
+        if spec.is_guarded:
+            raise TaskFailure(text, (OUTPUT_NOT_KEPT,))
+        warn(text)
 
 
 def record_received_files() -> None:
@@ -71,21 +82,24 @@ def record_received_files() -> None:
         Path(top + _LIST_SUFFIX).write_bytes(os.fsencode("\0".join(names)))
 
 
-def check_recorded_folders(scratch: str, mask: Callable[[str], str]) -> list[str]:
-    """Returns a warning if there are files that `record_received_files` didn't list."""
-    lost: list[str] = []
+def files_beside_inputs(scratch: str) -> dict[str, str]:
+    """Returns the files that `record_received_files` didn't list, by their names when kept."""
+    new: list[str] = []
     with suppress(OSError):
         for listed in filter(Path.is_file, Path(scratch).glob(f"input.*{_LIST_SUFFIX}")):
             if not (top := listed.with_suffix("")).is_symlink():
-                lost += _new_files(str(top), set(os.fsdecode(listed.read_bytes()).split("\0")))
-    return [_describe_lost(_name(lost, mask))] if lost else []
+                new += _new_files(str(top), set(os.fsdecode(listed.read_bytes()).split("\0")))
+    return _by_kept_name(new)
 
 
-def _describe_lost(names: str) -> str:
-    return (
-        f"its copy of an input was deleted with {names}. To keep such files, write them to the"
-        " task's own folder and list them in `files`"
-    )
+def _by_kept_name(paths: Iterable[str]) -> dict[str, str]:
+    found: dict[str, str] = {}
+    for number, path in enumerate(sorted(paths)):
+        if os.path.isfile(path) and not os.path.islink(path):
+            name = original_name(path) or os.path.basename(path)
+            # Several inputs can have the same names.
+            found[f"{number}/{name}" if name in found else name] = path
+    return {f"{BESIDE_INPUTS}/{name}": path for name, path in found.items()}
 
 
 def _new_files(top: str, known: set[str]) -> Iterator[str]:
@@ -100,12 +114,12 @@ def _new_files(top: str, known: set[str]) -> Iterator[str]:
             yield from (path for path in paths if path[len(top) + 1 :] not in known)
 
 
-def _name(paths: list[str], mask: Callable[[str], str] | None = None) -> str:
+def _name(paths: list[str]) -> str:
     from grampus.tasks.masking.masks import Masks
     from grampus.tasks.tracking.file_archive import name_files
 
     names = sorted({original_name(path) or path for path in paths})
-    return name_files(names, mask or (Masks(held().values).mask_text if held().values else str))
+    return name_files(names, Masks(held().values).mask_text if held().values else str)
 
 
 def _texts_in(result: object) -> Iterator[str]:

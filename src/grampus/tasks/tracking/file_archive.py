@@ -20,7 +20,8 @@ from grampus.domain.run import BLOB_LIMIT, MAX_KEPT_FILES
 from grampus.domain.scalars.size import describe_size
 from grampus.domain.training.gang_files import UNMATCHED
 from grampus.domain.training.outcome import MAX_LEFT_OUT
-from grampus.system.portable import BINARY, NO_BLOCK, NO_FOLLOW
+from grampus.domain.training.unlisted_files import CURE, MAX_UNLISTED_BYTES, OVER_LIMIT, UNLISTED
+from grampus.system.portable import BINARY, IS_LINUX, NO_BLOCK, NO_FOLLOW
 
 if TYPE_CHECKING:
     from grampus.tasks.masking.masks import Masks
@@ -33,6 +34,7 @@ _MAX_ENTRIES = 500_000
 _FILE_OVERHEAD, _END_OVERHEAD = 160, 128
 _PIECE_BYTES = 1024 * 1024
 _NAMES_SHOWN = 5
+_HAS_SECRET = "it contains the value of"
 #: A part of a pattern that also matches hidden names. Users cannot write it.
 _EVERYTHING = "/"
 
@@ -67,7 +69,7 @@ class LeftOut(NamedTuple):
 
 
 def withhold(name: str) -> LeftOut:
-    reason = "it usually holds credentials. To keep it anyway, name it with --files"
+    reason = "it usually holds credentials. To keep it anyway, name it in `files` or --files"
     return LeftOut(name, reason, "withheld")
 
 
@@ -77,6 +79,9 @@ class Packed(NamedTuple):
     left_out: list[LeftOut]
     #: The blobs with its large files, if the archive was split.
     parts: tuple[str, ...] = ()
+    #: About how many bytes of the archive its unlisted files take, and their paths.
+    unlisted: int = 0
+    unlisted_paths: Sequence[str] = ()
 
 
 def pack(
@@ -85,34 +90,49 @@ def pack(
     masks: Masks | None = None,
     require_room: Callable[[int], None] = lambda size: None,
     extras: Iterable[Extra] = (),
+    unlisted: Iterable[Extra] = (),
 ) -> Packed:
     """Writes the archive to `target`. `masks` has the secrets that no file may contain. It first
-    calls `require_room` with the size of the files. Raises OSError."""
+    calls `require_room` with the size of the files. Of `unlisted`, it takes those that nothing else
+    selects. Raises OSError."""
     search = _Search()
     for source in sources:
         search.add(source)
     search.add_extras(extras)
+    search.add_unlisted(unlisted)
+    unlisted_sizes: dict[str, int] = {}
     kept, left_out, room = list[str](), search.left_out, MAX_BYTES - _END_OVERHEAD
     if search.files:
         require_room(min(sum(each[1] for each in search.files.values() if each[1] <= room), room))
     with zipfile.ZipFile(target, "w") as archive:
         # Small files go first, so that one checkpoint doesn't push out the report.
         for name, (is_earlier, size, path) in sorted(search.files.items(), key=itemgetter(1)):
-            needed = size + _FILE_OVERHEAD + 2 * len(os.fsencode(name))
+            needed, own_name = _room_for(name, size), name.removeprefix(UNLISTED)
             if len(archive.filelist) >= MAX_FILES:
                 reason = f"an attempt keeps at most {MAX_FILES:,} files"
             elif needed > room:
                 reason = f"the files of an attempt may have {describe_size(MAX_BYTES)} in all"
             else:
                 reason = _add(archive, name, path, size, masks)
-            if reason:
-                left_out.append(LeftOut(name, reason, "skipped" if is_earlier else "lost"))
-            else:
+            if not reason:
                 kept.append(path)
                 room -= needed
+                if name != own_name:
+                    unlisted_sizes[path] = needed
+            elif name == own_name:
+                left_out.append(LeftOut(name, reason, "skipped" if is_earlier else "lost"))
+            elif reason.startswith(_HAS_SECRET):
+                left_out.append(LeftOut(own_name, reason, "withheld"))
+            else:
+                left_out.append(LeftOut(own_name, f"{reason}. {CURE}"))
     # One pattern may name what another has withheld.
     left_out = [x for x in left_out if x.kind != "withheld" or x.name not in search.files]
-    return Packed(kept, list(dict.fromkeys(left_out)))
+    left_out = list(dict.fromkeys(left_out))
+    return Packed(kept, left_out, (), sum(unlisted_sizes.values()), tuple(unlisted_sizes))
+
+
+def _room_for(name: str, size: int) -> int:
+    return size + _FILE_OVERHEAD + 2 * len(os.fsencode(name))
 
 
 class _Search:
@@ -150,6 +170,32 @@ class _Search:
             if each.name not in self.files and each.path not in taken:
                 self._add_file(*each)
         self.left_out[before:] = [each._replace(kind="skipped") for each in self.left_out[before:]]
+
+    def add_unlisted(self, unlisted: Iterable[Extra]) -> None:
+        """Add them after all others. If they are too large together, it takes none of them."""
+        taken = {path for _, _, path in self.files.values()}
+        taken |= set(map(os.path.realpath, taken))
+        judged = {each.name for each in self.left_out if each.kind == "lost"}
+        wanted = []
+        for each in unlisted:
+            if each.path in taken or each.name in judged:
+                continue
+            if credentials := find_credentials(each.name):
+                self.left_out.append(withhold(credentials))
+            else:
+                wanted.append(each)
+        needed = sum(_room_for(UNLISTED + each.name, each.status.st_size) for each in wanted)
+        if needed > MAX_UNLISTED_BYTES - _END_OVERHEAD:
+            wanted.sort(key=lambda each: -each.status.st_size)
+            self.left_out += [LeftOut(each.name, f"{OVER_LIMIT}. {CURE}") for each in wanted]
+            return
+        self._is_earlier, before = True, len(self.left_out)
+        for each in wanted:
+            self._add_file(UNLISTED + each.name, each.path, each.status)
+        self.left_out[before:] = [
+            LeftOut(each.name.removeprefix(UNLISTED), f"{each.reason}. {CURE}")
+            for each in self.left_out[before:]
+        ]
 
     def _walk(self, root: str, pattern: tuple[str, ...], withholds: bool) -> bool:
         """Adds the matches below `root`, and returns True if there are any."""
@@ -216,10 +262,13 @@ def _add(archive: zipfile.ZipFile, name: str, path: str, size: int, masks: Masks
     except OSError as error:
         return f"it can't be read: {error.strerror}"
     try:
+        # A reused process is still alive, and could have replaced a folder with a link.
+        if name.startswith(UNLISTED) and IS_LINUX and os.readlink(f"/proc/self/fd/{fd}") != path:
+            return "it was moved"
         if masks is not None:
             secret = masks.find_secret([name.encode()]) or masks.find_secret(_pieces(fd, size))
             if secret:
-                return f"it contains the value of {secret}"
+                return f"{_HAS_SECRET} {secret}"
         member = zipfile.ZipInfo(name)
         member.file_size = size  # Selects the 64-bit format for a large file.
         member.external_attr = (stat.S_IFREG | 0o644 | os.fstat(fd).st_mode & 0o111) << 16

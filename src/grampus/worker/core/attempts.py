@@ -222,6 +222,7 @@ class Attempts:
         stderr: int = 0,
         transfers: Transfers | None = None,
         read_tick: str = "",
+        unlisted: int = 0,
     ) -> None:
         """Removes a live attempt and creates its final report. `ended` is the notice of the warden,
         if there is one."""
@@ -259,6 +260,7 @@ class Attempts:
             usage=usage_of(attempt, ended),
             transfers=add_transfers(attempt.record.transfers, transfers),
             read_tick=read_tick,
+            unlisted=unlisted,
         )
 
     def add_report(
@@ -285,6 +287,7 @@ class Attempts:
         usage: Usage | None = None,
         transfers: Transfers | None = None,
         read_tick: str = "",
+        unlisted: int = 0,
     ) -> None:
         """Creates the final report of number `n`, which is not live (any more). `stderr` is the
         size of the log of an attempt that was not launched.
@@ -315,6 +318,7 @@ class Attempts:
             usage=usage,
             transfers=transfers,
             read_tick=read_tick,
+            unlisted=unlisted,
         )
         if ended is not None:
             report = replace(

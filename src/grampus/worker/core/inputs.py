@@ -191,6 +191,7 @@ class ResultRead(Struct, frozen=True):
     partitioned: tuple[PartitionedChange, ...] = ()
     read_tick: str = ""
     transfers: Transfers | None = None
+    unlisted: int = 0
 
     def as_failure(self, error: str, exception: tuple[str, ...] = ()) -> ResultRead:
         """Returns the result of an attempt that fails although its process has succeeded."""

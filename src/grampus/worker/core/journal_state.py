@@ -88,6 +88,10 @@ class FolderRecord(Struct, frozen=True, array_like=True):
     datasets: tuple[str, ...] = ()
     #: As in `Invocation`.
     worker_paths: tuple[str, ...] = ()
+    is_guarded: bool = False
+    #: The task's own `scratch`, and whether it is a job of `grampus submit`.
+    scratch: tuple[str, ...] = ()
+    is_job: bool = False
 
 
 class Launched(Struct, frozen=True, array_like=True, tag="launched"):

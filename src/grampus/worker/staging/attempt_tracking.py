@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import os
 import zipfile
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -25,11 +25,13 @@ from grampus.domain.tracking.summary import summarize
 from grampus.domain.training.job_files import JOB_TASK, max_kept
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
 from grampus.domain.training.outcome import Summary
+from grampus.domain.training.unlisted_files import UNLISTED
 from grampus.domain.workflow import Task
 from grampus.protocol import Invocation
 from grampus.storage import split_archive
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.side_work import contained
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.launch import Process
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.tracking import mlflow_launch
@@ -85,7 +87,7 @@ class AttemptTracking:
     ) -> tuple[Invocation, tuple[str, ...]]:
         """Unpacks the files of upstream tasks. Returns the invocation with their folders among its
         inputs, and warnings. `path_of` returns the path of a blob. Raises what `fetch` raises,
-        BadBundle and OSError."""
+        BadBundle, TaskFailure and OSError."""
         root, inputs = self.folder_of(stem), dict(invocation.inputs)
         warnings = list(invocation.file_warnings)
         for name, hash in invocation.files.items():
@@ -107,7 +109,10 @@ class AttemptTracking:
                 if members:
                     indexes[source] = await asyncio.to_thread(_read_index, path_of(archive))
             if members:
-                warnings += await asyncio.to_thread(join_folders, root, indexes, invocation.run)
+                clashes = await asyncio.to_thread(join_folders, root, indexes, invocation.run)
+                if clashes and invocation.is_guarded:
+                    raise TaskFailure(f"it can't get the files of {task}: {clashes[0]}")
+                warnings += clashes
             path = msgspec.json.encode(str(root / task))
             inputs[task + FILES_INPUT] = Value("json", path, None, len(path))
         if hash := invocation.earlier_files:
@@ -120,11 +125,22 @@ class AttemptTracking:
             await _unpack(needed, fetch, path_of, root / "next.aside", root / _EARLIER)
         return replace(invocation, inputs=inputs, files={}, earlier_files=""), tuple(warnings)
 
-    def prepare(self, stem: str, task: Task, process: Process, folder: str, rank: int = 0) -> None:
+    def prepare(
+        self,
+        stem: str,
+        task: Task,
+        process: Process,
+        folder: str,
+        rank: int = 0,
+        *,
+        is_guarded: bool = True,
+    ) -> None:
         """Records which files to keep of a task. `folder` is the attempt's own. Raises OSError."""
         is_chosen = not is_within(process.cwd, folder)
         cwd = as_seen(self._view, process.cwd) if self._view and is_chosen else process.cwd
-        sources = [Source(cwd, task.files, withholds_credentials=task.name == JOB_TASK)]
+        sources = [
+            Source(cwd, task.files, withholds_credentials=is_guarded or task.name == JOB_TASK)
+        ]
         if task.mlflow:
             sources.append(mlflow_launch.artifact_source(folder))
         root = self.records_of(stem)
@@ -179,11 +195,19 @@ class AttemptTracking:
         return Summary()
 
     def keep_files(
-        self, stem: str, masks: Masks | None, blobs: LocalBlobStore, was_stopped: bool, bundle: str
+        self,
+        stem: str,
+        masks: Masks | None,
+        blobs: LocalBlobStore,
+        was_stopped: bool,
+        bundle: str,
+        unlisted: Sequence[Extra] = (),
     ) -> tuple[str | None, int, Packed]:
         """Stores the files of an ended attempt as a blob of this machine. Returns its hash, or None
         without files, its size and its contents. Raises OSError and DecodeError."""
-        root, sources = self.records_of(stem), self._sources(stem)
+        root = self.records_of(stem)
+        sources = self._sources(stem) if self.keeps_files(stem) or not unlisted else []
+        root.mkdir(mode=0o700, parents=True, exist_ok=True)
         inherited = str(self.folder_of(stem) / _EARLIER)
         patterns = [pattern for source in sources for pattern in source.patterns]
         earlier = Source(inherited, patterns, is_expected=False, is_earlier=True)
@@ -192,11 +216,15 @@ class AttemptTracking:
         path.unlink(missing_ok=True)  # One that an earlier process has left may be a blob.
         try:
             with open(path, "wb") as archive:
-                packed = pack([earlier, *sources], archive, masks, blobs.require_spare, extras)
+                packed = pack(
+                    [earlier, *sources], archive, masks, blobs.require_spare, extras, unlisted
+                )
             packed.left_out.extend(too_large)
             if not packed.kept:
                 return None, 0, packed
             size = path.stat().st_size
+            if not sources:
+                packed = packed._replace(unlisted=size)
             if (root / _SPLIT).exists() and (split := split_archive.split(path, blobs)):
                 return split[0], size, packed._replace(parts=tuple(split[1]))
             hash = blobs.adopt(str(path))
@@ -254,7 +282,8 @@ class AttemptTracking:
 
 def _read_index(archive: str) -> dict[str, zipfile.ZipInfo]:
     with open(archive, "rb") as frame:
-        return zipfile.ZipFile(split_archive.open_whole(frame)).NameToInfo
+        index = zipfile.ZipFile(split_archive.open_whole(frame)).NameToInfo
+    return {name: entry for name, entry in index.items() if not name.startswith(UNLISTED)}
 
 
 async def _unpack(

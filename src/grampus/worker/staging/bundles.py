@@ -27,6 +27,7 @@ from typing import IO, NamedTuple
 from weakref import WeakValueDictionary
 
 from grampus.domain.definition.file_dates import FileDates
+from grampus.domain.training.unlisted_files import UNLISTED
 from grampus.errors import GrampusError
 from grampus.system.disk_space import require_room
 from grampus.system.own_changes import deployed_time
@@ -240,13 +241,15 @@ def unpack_archive(
     content: IO[bytes] | None = None,
 ) -> None:
     """Unpacks the zip file in `aside` and renames the result to `final`. `limits` are the most
-    files and bytes, and default to a bundle's. With `content`, it reads that instead."""
+    files and bytes of a task's archive, whose unlisted files are skipped. With `content`, it reads
+    that instead."""
     max_files, max_bytes = limits or (MAX_FILES, MAX_UNPACKED_BYTES)
     old = aside.with_suffix(".old")
     try:
         with _refusing_damage(), zipfile.ZipFile(content or archive) as file:
             members = check(file, max_files, max_bytes)
             if limits is not None:
+                members = [each for each in members if not each.filename.startswith(UNLISTED)]
                 require_room(archive, sum(member.file_size for member in members))
             aside.mkdir(mode=0o700, parents=True)
             _extract(file, members, aside, max_bytes)

@@ -1,4 +1,4 @@
-"""Keeps the files of an ended attempt, and reports those that it doesn't keep.
+"""Keeps the files of an ended attempt, listed or not, and reports those that it doesn't keep.
 
 A folder with files that must not be lost moves next to the attempt's logs, as `<stem>.files`, and
 is deleted with the run.
@@ -10,9 +10,8 @@ import asyncio
 import os
 import re
 import shutil
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import suppress
-from functools import partial
 from itertools import islice
 from pathlib import PurePath
 
@@ -32,8 +31,8 @@ from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.disk_space import FULL_DISK, ROOM_TIMEOUT_S
 from grampus.tasks.kinds.shell import SCRIPT_FILE
 from grampus.tasks.launch import plan
-from grampus.tasks.results.returned_paths import check_recorded_folders
-from grampus.tasks.tracking.file_archive import LeftOut, Packed, describe
+from grampus.tasks.results.returned_paths import files_beside_inputs
+from grampus.tasks.tracking.file_archive import MAX_FILES, Extra, LeftOut, Packed, describe
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.core.journal_state import FolderRecord
 from grampus.worker.disk.owner import Disk
@@ -43,8 +42,6 @@ from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import retry_delays
 from grampus.worker.staging.dbt_output import without_dbt_output
 from grampus.worker.staging.left_files import (
-    advise_dataset,
-    advise_scratch,
     find_dangling,
     judge,
     name_by_folder,
@@ -52,7 +49,9 @@ from grampus.worker.staging.left_files import (
 )
 from grampus.worker.staging.staged_attempt import StagedAttempt
 
-_MAX_WRITTEN_FILES, _MAX_RETURNED_PATHS = 100_000, 100
+#: One more than an archive takes, so that too many files don't go unnoticed.
+_MAX_WRITTEN_FILES = MAX_FILES + 1
+_MAX_RETURNED_PATHS = 100
 #: Files that nobody has asked for stay only while this share of the disk is free.
 _FREE_SHARE = 0.1
 
@@ -74,6 +73,12 @@ class FileKeeper:
         self._carried = frozenset[PurePath]()
         #: Those in a model or a dataset, each with the time of its last change until then.
         self._stored: dict[PurePath, int] = {}
+        self._has_succeeded = self._is_deferred = False
+        #: The paths of the files that it has written, and by name those that somebody may miss.
+        self._written: list[str] = []
+        self._leftovers: dict[str, str] = {}
+        #: Those of them that are kept, even if nothing lists them.
+        self._unlisted: list[Extra] = []
         self._tracking, self._staged, self._ended = tracking, staged, ended
         self._mask: Callable[[str], str] = str if staged.masks is None else staged.masks.mask_text
         self._held = tracking.held_folder(staged.stem)
@@ -107,11 +112,47 @@ class FileKeeper:
             for path, at in (stored or {}).items()
             if (top := self._names.match(path))
         }
+        self._has_succeeded = self._ended.cause == "exit" and self._ended.exit == 0
+        self._has_succeeded &= not read.broken
+        self._is_deferred = self._ended.exit == NOT_YET_EXIT and self._may_defer()
+        # A task with `poll` has thousands of attempts that only say "not yet".
+        is_final = self._ended.exit != NOT_YET_EXIT or self._is_deferred
+        if is_final:
+            await asyncio.to_thread(self._look)
         files, packed = await self._pack_patiently(blobs)
         while files and files.blob and not await _upload_all([*packed.parts, files.blob], upload):
             files, packed = await self._pack_patiently(blobs)
         read = replace(read, files=files, parts=bytes.fromhex("".join(packed.parts)))
-        return await asyncio.to_thread(self._settle, read, packed, returned)
+        read = replace(read, unlisted=packed.unlisted)
+        return await asyncio.to_thread(self._settle, read, packed, returned) if is_final else read
+
+    def _look(self) -> None:
+        """Finds what the attempt has written, and which of that is to be kept in any case."""
+        folder, staged = self._folder, self._staged
+        self._written = list(islice(self._find_written(), _MAX_WRITTEN_FILES))
+        names = [each[len(folder.path) + 1 :] for each in self._written]
+        names = [each for each in names if each != SCRIPT_FILE]
+        if self._carried or self._stored:
+            names = [each for each in names if not self._is_carried(PurePath(each))]
+        self._leftovers = {name: f"{folder.path}/{name}" for name in names}
+        if self._has_succeeded:
+            self._leftovers |= files_beside_inputs(self._tracking.scratch_folder(staged.stem))
+        names = without_scratch(staged.source, folder.scratch, list(self._leftovers))
+        self._leftovers = {name: self._leftovers[name] for name in names}
+        has_finished = self._has_succeeded or self._is_deferred
+        if not (names and folder.is_guarded and has_finished):
+            return
+        if folder.is_job and self._can_hold():
+            return  # A job has options of its own for what it keeps.
+        for name in without_dbt_output(folder.path, names):
+            with suppress(OSError):
+                path = self._leftovers[name]
+                self._unlisted.append(Extra(name, path, os.lstat(path)))
+        staged.has_files_folder |= bool(self._unlisted)
+
+    def _find_written(self, source: str = "") -> Iterator[str]:
+        folder, touched = self._folder, self._staged.touched
+        return written_files(folder.path, source, skipped=folder.datasets, touched=touched)
 
     async def _pack_patiently(self, blobs: LocalBlobStore) -> tuple[KeptFiles | None, Packed]:
         """Waits for room on the disk, unless the attempt has failed anyway."""
@@ -129,7 +170,7 @@ class FileKeeper:
 
     def _pack(self, blobs: LocalBlobStore, may_repeat: bool) -> tuple[KeptFiles | None, Packed]:
         staged = self._staged
-        if not staged.keeps_files:
+        if not (staged.keeps_files or self._unlisted):
             return None, Packed([], [])
         blob, size = None, 0
         if staged.has_secrets and staged.masks is None:
@@ -137,8 +178,9 @@ class FileKeeper:
         else:
             try:
                 blob, size, packed = self._tracking.keep_files(
-                    staged.stem, staged.masks, blobs, self._ended.cause == "end", staged.source
-                )
+                    staged.stem, staged.masks, blobs, self._ended.cause == "end", staged.source,
+                    self._unlisted,
+                )  # fmt: skip
             except (OSError, msgspec.DecodeError) as error:
                 if may_repeat and isinstance(error, OSError) and error.errno in FULL_DISK:
                     raise
@@ -150,19 +192,12 @@ class FileKeeper:
         return KeptFiles(blob, size, len(packed.kept), left_out), packed
 
     def _settle(self, read: ResultRead, packed: Packed, returned: Mapping[str, str]) -> ResultRead:
-        folder, ended, staged = self._folder, self._ended, self._staged
-        is_deferred = ended.exit == NOT_YET_EXIT and self._may_defer()
-        if ended.exit == NOT_YET_EXIT and not is_deferred:
-            return read  # A task with `poll` has thousands of such attempts.
-        has_succeeded = ended.cause == "exit" and ended.exit == 0 and not read.broken
-        find_written = partial(
-            written_files, folder.path, skipped=folder.datasets, touched=staged.touched
-        )
-        written = list(islice(find_written(), _MAX_WRITTEN_FILES))
+        folder, staged, has_succeeded = self._folder, self._staged, self._has_succeeded
         kept = {f"{folder.path}/{SCRIPT_FILE}", *map(os.path.realpath, packed.kept)}
-        returned = self._returned_paths(read.output, returned)
-        new = islice(find_written(staged.source), _MAX_WRITTEN_FILES)
-        dangling = find_dangling(folder, returned, list(new), kept) if returned else []
+        dangling = []
+        if returned := self._returned_paths(read.output, returned):
+            new = list(islice(self._find_written(staged.source), _MAX_WRITTEN_FILES))
+            dangling = find_dangling(folder, returned, new, kept.difference(packed.unlisted_paths))
         left_out = packed.left_out
         if staged.invocation is not None and staged.invocation.rank:
             # Usually only the first member of a gang saves anything.
@@ -170,19 +205,18 @@ class FileKeeper:
         loss, warnings = judge(folder, left_out, dangling, has_succeeded, self._mask)
         if has_succeeded:
             scratch = self._tracking.scratch_folder(staged.stem)
-            warnings += check_recorded_folders(scratch, self._mask)
             warnings += map(self._mask, _changes_to_inputs(scratch))
-        leftovers = [each[len(folder.path) + 1 :] for each in written if each not in kept]
+        leftovers = [name for name, path in self._leftovers.items() if path not in kept]
         if withheld := {each.name for each in left_out if each.kind == "withheld"}:
             leftovers = [each for each in leftovers if find_credentials(each) not in withheld]
-        if self._carried or self._stored:
-            leftovers = [each for each in leftovers if not self._is_carried(PurePath(each))]
-        if loss and written:
+        if loss and self._written:
             loss += f". Its files are still on its worker, in {self._hold()}"
-        elif leftovers := without_scratch(staged.source, leftovers):
+        elif self._unlisted:
+            warnings += self._advise_home(list(packed.unlisted_paths))
+        elif leftovers:
             # A pattern that matches nothing may be a misspelling of one of these.
-            is_wanted = folder.holds_leftovers or (has_succeeded and bool(left_out or dangling))
-            warnings += self._leave(leftovers, is_wanted, has_succeeded or is_deferred)
+            is_wanted = has_succeeded and bool(left_out or dangling)
+            warnings += self._leave(leftovers, is_wanted or folder.holds_leftovers)
         if loss and has_succeeded:
             read = read.as_failure(loss, (OUTPUT_NOT_KEPT,))
         elif loss:
@@ -205,28 +239,33 @@ class FileKeeper:
             return os.lstat(self._folder.path / path).st_ctime_ns <= stored_at
         return False
 
-    def _leave(self, leftovers: list[str], is_wanted: bool, has_succeeded: bool) -> list[str]:
-        """Returns the warning for files that were not asked for. Holds them if `is_wanted`."""
-        names = name_by_folder(leftovers, self._mask)
+    def _can_hold(self) -> bool:
         disk = shutil.disk_usage(self._folder.path)
-        if is_wanted and not self._staged.has_secrets and disk.free > _FREE_SHARE * disk.total:
+        return not self._staged.has_secrets and disk.free > _FREE_SHARE * disk.total
+
+    def _leave(self, leftovers: list[str], is_wanted: bool) -> list[str]:
+        """Returns the warning for files that aren't kept. Holds them if `is_wanted`."""
+        missed = without_dbt_output(self._folder.path, leftovers)
+        if missed and is_wanted and self._can_hold():
             return [
-                f"left {names} on its worker, in {self._hold()}. To keep files with the run, list"
-                " them in `files`, or pass --files to grampus submit"
+                f"left {name_by_folder(missed, self._mask)} on its worker, in {self._hold()}. To"
+                " keep files with the run, list them in `files`, or pass --files to grampus submit"
             ]
-        if not has_succeeded or not (missed := without_dbt_output(self._folder.path, leftovers)):
+        if not (missed and (self._has_succeeded or self._is_deferred)):
             return []
-        names = name_by_folder(missed, self._mask)
-        if (invocation := self._staged.invocation) and plan(invocation.spec).task.airflow:
-            text = f"its folder was deleted with {names}, so no other task sees them"
-            return [f"{text}. To keep Airflow's home, {SHARING_ADVICE}"]
-        if any(name == "mlflow.db" or name.startswith("mlruns/") for name in missed):
-            names += ". To keep MLflow's runs and models, set `mlflow: true` on the task"
         return [
-            f"its folder was deleted with {names}. To keep files, list them in `files`. To pass one"
-            f" to another task, return its Path. {advise_scratch(self._staged.source)}."
-            f" {advise_dataset(missed, self._folder.datasets, self._mask)}"
+            f"its folder was deleted with {name_by_folder(missed, self._mask)}. To keep such files"
+            " with the run, publish the workflow again"
         ]
+
+    def _advise_home(self, paths: list[str]) -> list[str]:
+        """In Airflow, the tasks of one machine share their working directory."""
+        invocation = self._staged.invocation
+        if not (paths and invocation and plan(invocation.spec).task.airflow):
+            return []
+        names = name_by_folder([os.path.relpath(x, self._folder.path) for x in paths], self._mask)
+        text = f"it left {names} in its own folder, so no other task sees them"
+        return [f"{text}. To keep Airflow's home, {SHARING_ADVICE}"]
 
     def _hold(self) -> str:
         """Saves the folder from being deleted, and returns where it is."""

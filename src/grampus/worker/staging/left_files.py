@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -34,43 +35,34 @@ def judge(
         return Verdict("; ".join(losses), [])  # It may not have got as far as writing its files.
     others = describe([each for each in left_out if each.kind not in fatal], mask)
     warnings = [f"did not keep {line}" for line in others.splitlines()]
-    if dangling:
-        text = (
+    if dangling and folder.result_is_read:
+        losses.append(
             f"its result points to {name_files(dangling, mask)} in its own folder, which other"
             " tasks can't see. In Python, return an absolute Path, which brings its content. Or"
             " list it in `files`, and pass it on with files(TASK) or {{ tasks.TASK.files }}"
         )
-        if folder.result_is_read:
-            losses.append(text)
-        else:
-            warnings.append(text)
     return Verdict("; ".join(losses), warnings)
 
 
-def without_scratch(source: str, files: list[str]) -> list[str]:
-    """Returns the files that `scratch` doesn't match, in the project of the bundle at `source`."""
-    if not source or not files:
+def without_scratch(source: str, own: Sequence[str], files: list[str]) -> list[str]:
+    """Returns the files that neither the task's `own` patterns match, nor the `scratch` of the
+    project whose bundle is at `source`."""
+    if not files:
         return files
     from grampus.system.project_root import listed_in
 
-    try:
-        if not (lines := listed_in(Path(source), "scratch")):
-            return files
-        from grampus.sdk.checkout.file_rule import patterns
+    lines = list(own)
+    with suppress(OSError):  # It may have no project file.
+        lines[:0] = listed_in(Path(source), "scratch") if source else ()
+    if not lines:
+        return files
+    from grampus.sdk.checkout.file_rule import patterns
 
+    try:
         scratch = patterns(lines, "scratch")
-    except (OSError, UsageError):  # It has no project file, or one that nobody has checked.
+    except UsageError:  # Nobody may have checked them.
         return files
     return [file for file in files if not scratch.match_file(file)]
-
-
-def advise_scratch(source: str) -> str:
-    """Says where temporary files get no warning."""
-    from grampus.system.project_root import is_project
-
-    if source and is_project(Path(source)):
-        return "List temporary ones under `scratch` in grampus.yaml"
-    return "Write temporary ones to a temporary directory, or delete them"
 
 
 def name_by_folder(files: Sequence[str], mask: Callable[[str], str]) -> str:
@@ -87,19 +79,6 @@ def name_by_folder(files: Sequence[str], mask: Callable[[str], str]) -> str:
     return name_files(names)
 
 
-def advise_dataset(
-    files: Sequence[str], datasets: Sequence[str], mask: Callable[[str], str]
-) -> str:
-    """Says how to keep deleted `files` for the next run. `datasets` has the task's folders."""
-    start = "To use them in the next run"
-    if datasets:
-        return f"{start}, write them to a folder in `writes`"
-    folders = {file.rpartition("/")[0].partition("/")[0] for file in files}
-    if len(folders) == 1 and (folder := mask(folders.pop())):
-        return f'{start}, make their folder a dataset: writes={{"NAME": "{folder}"}}'
-    return f'{start}, write them to data/ and make that a dataset: writes={{"NAME": "data"}}'
-
-
 def find_dangling(
     folder: FolderRecord, returned: Mapping[str, str], written: Sequence[str], kept: set[str]
 ) -> list[str]:
@@ -109,9 +88,7 @@ def find_dangling(
     for given, path in returned.items():
         below = [each for each in written if each == path or each.startswith(path + "/")]
         # A relative path still names its file among the kept ones, for a task that asks for them.
-        is_usable = not os.path.isabs(given) and kept.issuperset(below)
-        if folder.result_is_read and not folder.files_are_read:
-            is_usable = False
+        is_usable = folder.files_are_read and not os.path.isabs(given) and kept.issuperset(below)
         if below and not is_usable:
             found.append(os.path.relpath(path, folder.path))
     return found

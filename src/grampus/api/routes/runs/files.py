@@ -29,7 +29,13 @@ from grampus.api.offloading.offload import offload
 from grampus.api.problems import responses
 from grampus.api.router import offload_response
 from grampus.api.routes.runs.archive_index import read_archive
-from grampus.api.routes.runs.kept_files import Archives, KeptFile, find_archives, list_archives
+from grampus.api.routes.runs.kept_files import (
+    Archives,
+    KeptFile,
+    find_archives,
+    is_author,
+    list_archives,
+)
 from grampus.api.routes.runs.runs import RAW, TaskName, TheRun
 from grampus.api.schemas.runs.tracking import TaskFile, TaskFiles
 from grampus.api.signed_pages import PAGE_HEADERS, media_type, read_page_token, sign_page
@@ -39,6 +45,8 @@ from grampus.system.allowance import ITEM, spend
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
 
 _KIND = "files"
+#: Ends the subject of an address that also leads to unlisted files.
+_OF_AUTHOR = "~all"
 Attempt = Annotated[
     int | None, Query(ge=0, le=2**31, description="Default: the last attempt that has kept files.")
 ]
@@ -54,10 +62,10 @@ Attempt = Annotated[
 async def list_files(
     shared: TheState, request: Request, run: TheRun, task: TaskName, attempt: Attempt = None
 ) -> Response:
-    archives = await _find(shared.backend, run, task, attempt)
+    archives = await _find_for(request, shared.backend, run, task, attempt)
     hashes = list(archives.hashes.values())
     subject = hashes[0] if len(hashes) == 1 else f"{run}.{task}.{archives.attempt}"
-    base = sign_archive(shared, subject)
+    base = sign_archive(shared, subject + (_OF_AUTHOR if archives.is_for_author else ""))
     return await offload_response(request, partial(_list, shared.backend, archives, base))
 
 
@@ -101,7 +109,7 @@ async def get_file(
     request: Request,
     attempt: Attempt = None,
 ) -> Response:
-    archives = await _find(backend, run, task, attempt)
+    archives = await _find_for(request, backend, run, task, attempt)
     await note_read(backend, caller_of(request), run, task)
     if not archives.hashes:
         raise NotFound(f"task {task} of run {run} has kept no files")
@@ -113,13 +121,14 @@ def add_pages(app: FastAPI) -> None:
 
     async def get_page(request: Request) -> Response:
         shared: AppState = request.app.state.shared
-        subject = read_page_token(shared, _KIND, request.path_params["token"])
-        name = request.path_params["name"]
+        signed = read_page_token(shared, _KIND, request.path_params["token"])
+        subject, name = signed.removesuffix(_OF_AUTHOR), request.path_params["name"]
         if "." in subject:
             run, gang, attempt = subject.rsplit(".", 2)
             archives = await _find(shared.backend, run, gang, int(attempt))
         else:
             archives = Archives("", 0, {"": subject}, [], "")
+        archives = archives._replace(is_for_author=signed != subject)
         return await _send(shared.backend, archives, name, media_type(name), PAGE_HEADERS)
 
     app.router.add_route(
@@ -132,6 +141,14 @@ async def _find(backend: Backend, run: str, task: str, attempt: int | None) -> A
     if found is None:
         raise NotFound(f"run {run} has no task {task}")
     return found
+
+
+async def _find_for(
+    request: Request, backend: Backend, run: str, task: str, attempt: int | None
+) -> Archives:
+    found = await _find(backend, run, task, attempt)
+    is_for_author = await backend.reads.query(is_author, caller_of(request), run)
+    return found._replace(is_for_author=is_for_author)
 
 
 async def _find_file(backend: Backend, archives: Archives, name: str) -> KeptFile:

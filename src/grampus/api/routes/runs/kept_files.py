@@ -8,7 +8,10 @@ from typing import NamedTuple
 
 from grampus.api.backend import BlobStore
 from grampus.api.routes.runs.archive_index import index_of
+from grampus.domain.access.caller import Caller
+from grampus.domain.access.roles import Role
 from grampus.domain.training.gang_files import UNMATCHED, join_files, unmatched_by_all
+from grampus.domain.training.unlisted_files import UNLISTED
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.work.member_files import read_member_files
 from grampus.ledger.runs.queries.work.tracking import files_of_attempt
@@ -24,6 +27,8 @@ class Archives(NamedTuple):
     left_out: list[str]
     #: See `MemberFiles.loss` and `doubt`.
     loss: str
+    #: Whether the caller gets their unlisted files too.
+    is_for_author: bool = False
 
 
 class KeptFile(NamedTuple):
@@ -40,6 +45,10 @@ class Listing(NamedTuple):
 _listings: dict[tuple[object, ...], Listing] = {}
 
 
+def is_author(queries: RunQueries, caller: Caller, run: str) -> bool:
+    return any(caller.may(Role.AUTHOR, name) for name in queries.workflows_of([run]).values())
+
+
 def find_archives(queries: RunQueries, run: str, task: str, attempt: int | None) -> Archives | None:
     """Returns None if there is no such run or task."""
     if (found := files_of_attempt(queries, run, task, attempt)) is None:
@@ -54,18 +63,27 @@ def find_archives(queries: RunQueries, run: str, task: str, attempt: int | None)
 
 
 async def list_archives(blobs: BlobStore, archives: Archives) -> Listing:
-    key = archives.run, *archives.hashes.items()
+    key = archives.run, archives.is_for_author, *archives.hashes.items()
     if key in _listings:
         return _listings[key]
     indexes = {}
     for member, hash in archives.hashes.items():
         with await blobs.open_file(hash) as file:
             indexes[member] = await asyncio.to_thread(index_of, hash, file)
-    joined = await asyncio.to_thread(join_files, indexes)
+    listed = {
+        member: {path: entry for path, entry in index.items() if not path.startswith(UNLISTED)}
+        for member, index in indexes.items()
+    }
+    joined = await asyncio.to_thread(join_files, listed)
     files = {
         path: KeptFile(archives.hashes[member], indexes[member][path])
         for path, member in joined.owners.items()
     }
+    for member, index in indexes.items() if archives.is_for_author else ():
+        for path in sorted(index.keys() - listed[member].keys()):
+            name = path.removeprefix(UNLISTED)
+            kept = KeptFile(archives.hashes[member], index[path])
+            files[f"{member}/{name}" if name in files else name] = kept
     listing = _listings[key] = Listing(files, joined.warnings(archives.run))
     if len(_listings) > _MAX_REMEMBERED:
         del _listings[next(iter(_listings))]

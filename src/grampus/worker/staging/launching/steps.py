@@ -24,7 +24,7 @@ from grampus.domain.spark import bare_submit_warning
 from grampus.domain.training.checkpoint_paths import RESUMED_VARIABLE
 from grampus.domain.training.engines import ENGINE_SECRET
 from grampus.domain.training.images import read_mount
-from grampus.domain.training.job_files import max_kept
+from grampus.domain.training.job_files import JOB_TASK, max_kept
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
 from grampus.domain.training.outcome import FIRST_RUN
 from grampus.domain.workflow import Http, Python, Score, Task
@@ -281,6 +281,9 @@ class LaunchSteps:
             files_are_read=invocation.files_are_read,
             holds_leftovers=invocation.holds_leftovers,
             worker_paths=invocation.worker_paths,
+            is_guarded=invocation.is_guarded,
+            scratch=attempt.task.scratch,
+            is_job=invocation.holds_leftovers and attempt.task.name == JOB_TASK,
         )
         if text := bare_submit_warning(attempt.task):
             append_warning(path, text)
@@ -341,8 +344,9 @@ class LaunchSteps:
         rank = attempt.invocation.rank
         cwd = process.cwd if staged.datasets is None else staged.datasets.on_disk(process.cwd)
         self.tracking.prepare(
-            staged.stem, attempt.task, replace(process, cwd=cwd), attempt.folder, rank
-        )
+            staged.stem, attempt.task, replace(process, cwd=cwd), attempt.folder, rank,
+            is_guarded=attempt.invocation.is_guarded,
+        )  # fmt: skip
         if attempt.invocation.splits_files:
             self.tracking.allow_split(staged.stem)
         return process
