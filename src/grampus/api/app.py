@@ -328,7 +328,7 @@ def describe(app: FastAPI) -> dict[str, Any]:
         [Workflow, Manifest], ref_template="#/components/schemas/{name}"
     )
     schemas.update(parts)
-    for request in ("WorkflowRequest", "ServiceRequest", "DefinitionItem"):
+    for request in ("WorkflowRequest", "ServiceRequest", "WorkflowBatchItem"):
         schemas[request]["properties"]["definition"].update(workflow)
     schemas["ModelVersionRequest"]["properties"]["manifest"].update(manifest)
     for unused in ("HTTPValidationError", "ValidationError"):

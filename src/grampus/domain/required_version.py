@@ -28,6 +28,7 @@ from grampus.domain.datasets.options import (
     DATASET_OPTIONS,
     has_allow_empty,
     has_read_options,
+    has_shared_writes,
     has_write_options,
 )
 from grampus.domain.definition.canonical_forms import has_own_order
@@ -353,6 +354,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _task("reads=score", "datasets for `score` tasks", _scores_datasets, 13),
     _task("writes=options", "partitions or `replace` for datasets", has_write_options, 13),
     _task("writes=allow_empty", "`allow_empty`", has_allow_empty, 15),
+    _task("writes=shared", "`shared`", has_shared_writes, 15),
     Feature(13, "Template.call=trailing", "`trailing`", lambda w: _mentions(w, _TRAILING)),
     Feature(14, "Template.call=through", "`through`", lambda w: _mentions(w, _THROUGH)),
     _wait("strict", "strict waits", lambda wait: wait.strict),

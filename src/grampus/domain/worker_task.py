@@ -10,7 +10,7 @@ from __future__ import annotations
 import msgspec
 
 from grampus.domain import workflow
-from grampus.domain.datasets.options import without_allow_empty
+from grampus.domain.datasets.options import without_ledger_options
 from grampus.domain.definition.feature_versions import MISSING_OUTPUTS_VERSION
 from grampus.domain.graph import otherwise_named, references_of
 from grampus.domain.required_version import NEW_FEATURES, Feature, newest_used
@@ -61,7 +61,7 @@ def for_worker(task: Task) -> Task:
     # A batch counts its own failed elements.
     unsent = _UNSENT if task.batch is None else _UNSENT | {"max_failed": task.max_failed}
     return msgspec.structs.replace(
-        without_allow_empty(task),
+        without_ledger_options(task),
         after=(*task.after, *others) if others else task.after,
         strict=task.strict and has_conditions(task, but=("when", "map")),
         lease=declared_lease(task),

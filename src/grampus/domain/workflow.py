@@ -466,6 +466,8 @@ class DatasetWrite(Struct, frozen=True, forbid_unknown_fields=True, omit_default
     replace: bool = False
     #: It may leave no data where there was some.
     allow_empty: bool = False
+    #: It may write the dataset although that belongs to another project.
+    shared: bool = False
 
 
 class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

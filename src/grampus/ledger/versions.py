@@ -40,6 +40,8 @@ from grampus.ledger.dates.handlers import DATES, RENAMES
 from grampus.ledger.deadlines import handlers as deadlines
 from grampus.ledger.dependents.handlers import DEPENDENTS, OUTDATED
 from grampus.ledger.deployments import handlers as deployments
+from grampus.ledger.deployments.gone import GONE_WORKFLOWS
+from grampus.ledger.deployments.ownership import OWNERSHIP
 from grampus.ledger.elastic import handlers as elastic
 from grampus.ledger.experiments import handlers as experiments
 from grampus.ledger.expiry.handlers import EXPIRIES
@@ -99,7 +101,7 @@ SUBJECTS: tuple[Subject, ...] = (
     approvals.APPROVALS,
     reservations.RESERVATIONS,
     services.SCOPES,
-    deployments.SOURCES, HOMES,
+    deployments.SOURCES, GONE_WORKFLOWS, HOMES,
     run_warnings.WARNINGS,
     BATCHES, COVERED_DATES,
     outputs.OUTPUTS,
@@ -138,7 +140,7 @@ SUBJECTS: tuple[Subject, ...] = (
     RENAMES, windows.TICK_WINDOWS, windows.FIRED_DATES, REPAIR_WINDOWS,
     publishing.PUBLISHING,
     publishing.TRIAL_CALLEES, HOLDOUTS, EXPORTS,
-    deployments.DEPLOYMENTS,
+    deployments.DEPLOYMENTS, OWNERSHIP,
     PAUSES,
     access.LEAVERS,
     access.ACTORS,

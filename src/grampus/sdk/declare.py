@@ -434,8 +434,9 @@ def task(
         and a failed attempt changes nothing in the folder. Writers of different partitions, such as
         "sales/day={{ item }}", run in parallel. To start from an empty folder, write
         {"folder": "data", "replace": True}. It fails if it leaves no data where there was some,
-        unless you add "allow_empty": True. The task can also name other partitions
-        of the dataset in `reads`, with another folder. Default: none.
+        unless you add "allow_empty": True. Another project's dataset needs "shared": True. The task
+        can also name other partitions of the dataset in `reads`, with another folder.
+        Default: none.
     `description`: defaults to the first line of the docstring.
     """
     given = {key: value for key, value in locals().items() if key != "function"}

@@ -104,13 +104,8 @@ def crawl(peeks: bool = False):
 """
 
 
-def test_runs_warn_of_a_function_that_peeks_and_of_a_second_writer(ground, client):
+def test_runs_warn_of_a_function_that_peeks(ground, client):
     client.apply(ground.write("crawl.py", DYNAMIC))
     assert warnings_of(client, succeed(client, "crawl")) == []
     (warning,) = warnings_of(client, succeed(client, "crawl", peeks=True))
     assert "looked at state/page at crawl.py:13, but only tasks see the dataset" in warning
-    file = deploy(ground, client, "dev_crawl", {"it": {"shell": ":", "writes": {"cursor": "s"}}})
-    assert warnings_of(client, client.start(file, wait=True, trial=True)) == []
-    (warning,) = warnings_of(client, succeed(client, "dev_crawl"))
-    assert "dataset cursor, which another workflow already writes" in warning
-    assert warnings_of(client, succeed(client, "dev_crawl")) == []

@@ -238,7 +238,6 @@ def test_only_a_success_that_can_be_saved_changes_a_dataset(ground):
         trial = client.start(deploy(ground, client, "look", {"look": look}), wait=True, trial=True)
         run = succeed(client, "look")
         assert printed(client, trial, "look") == printed(client, run, "look") == "rows\ngood\n"
-        assert "another workflow already writes" in warnings_of(client, refused)[0]
         assert client.datasets.files("shop") == []
     assert (ground.tmp / "precious").exists()
 

@@ -1,6 +1,7 @@
 """Test data, and other projects' writes, don't reach a dataset unnoticed."""
 
 import io
+import re
 import subprocess
 import sys
 import zipfile
@@ -136,9 +137,19 @@ def test_a_plan_lists_datasets_and_a_terminal_asks_before_joining(tmp_path, monk
         ) in deploy(one, "--dry-run")[1]
         assert "already writes" not in deploy(one)[1]
         client.datasets.put("state", one / "s")
-        plan = deploy(two, "--dry-run")[1]
+        for options in (["--dry-run"], ["--yes"]):
+            code, text = deploy(two, *options)
+            assert code
+            assert re.search("c.yaml:2.* belongs to the project one.*`shared: true`", text)
+        write(two, {"c.yaml": (flow % b"c").replace(b": s}", b": {folder: s, shared: true}}")})
+        code, plan = deploy(two, "--dry-run")
         assert "uses dataset state@1 written by c written outside this project by a, b" in plan
-        assert warning in plan
+        assert (code, warning in plan) == (0, False)
+        for name in "ab":  # Without their project, they are only other writers.
+            client.delete_workflow(name)
+        for name in "ab":
+            client.apply(write(tmp_path / "lone", {"f.yaml": flow % name.encode()}) / "f.yaml")
+        assert warning in deploy(write(two, {"c.yaml": flow % b"c"}), "--dry-run")[1]
         monkeypatch.setattr(sys, "stdin", io.StringIO("n\ny\n"))
         for stream in (sys.stdin, sys.stderr):
             monkeypatch.setattr(stream, "isatty", lambda: True)
@@ -147,6 +158,34 @@ def test_a_plan_lists_datasets_and_a_terminal_asks_before_joining(tmp_path, monk
         assert (code, warning in text.partition("Deployed")[0]) == (0, True)
         code, text = deploy(write(two, {"more": b""}))
         assert (code, warning in text) == (0, False)
+
+
+def test_an_experiment_does_not_replace_a_project(tmp_path, monkeypatch, capsys):
+    flow = b"workflow: %s\nschedule: {cron: '0 0 1 1 *'}\ntasks: {it: {shell: 'true'}}"
+    files = {"grampus.yaml": PROJECT % b"one", "a.yaml": flow % b"a", "b.yaml": flow % b"b"}
+    one, grampus = write(tmp_path / "one", files), caller(capsys)
+    experiment = {"n.yaml": b"workflow: a\ntasks: {it: {shell: 'false'}}"}
+
+    def run(*words):
+        code, *texts = grampus(*map(str, words))
+        return code, " ".join(" ".join(texts).split())
+
+    with found(tmp_path, monkeypatch), Client() as client:
+        run("deploy", one)
+        for folder in (tmp_path / "lone", one):
+            code, text = run("run", "start", write(folder, experiment) / "n.yaml")
+            assert (code > 0, "project one" in text, "--trial" in text) == (True, True, True)
+        (one / "n.yaml").unlink()
+        write(one, {"more": b""})
+        assert run("workflow", "apply", one / "a.yaml")[0] == 0
+        assert run("workflow", "apply", one / "a.yaml", one / "b.yaml")[0] == 0
+        write(one, {"b.yaml": (flow % b"b").partition(b"\n")[2]})
+        assert "may only have been skipped" in run("deploy", one)[1]
+        assert not any(each.paused for each in client.schedules())
+        (one / "b.yaml").unlink()
+        for options in (["--dry-run"], []):
+            assert "gone workflow b its schedule is paused" in run("deploy", one, *options)[1]
+        assert [each.paused for each in client.schedules()] == [False, True]
 
 
 @pytest.mark.parametrize(

@@ -506,6 +506,8 @@ CREATE INDEX former_name_by_heir ON former_name (heir);
 
 CREATE TABLE gateway (url TEXT PRIMARY KEY) WITHOUT ROWID;
 
+CREATE TABLE gone_workflow (workflow TEXT PRIMARY KEY) STRICT, WITHOUT ROWID;
+
 CREATE TABLE health_condition (
     kind TEXT NOT NULL, subject TEXT NOT NULL, cause TEXT NOT NULL, remedy TEXT NOT NULL,
     severity TEXT NOT NULL, since INTEGER NOT NULL, evidence TEXT NOT NULL,
@@ -1079,7 +1081,7 @@ CREATE TABLE source (
 , earlier TEXT NOT NULL DEFAULT '') WITHOUT ROWID;
 
 CREATE TABLE source_history (
-    source TEXT NOT NULL, number INTEGER NOT NULL, state BLOB NOT NULL, PRIMARY KEY (source, number)
+    source TEXT NOT NULL, number INTEGER NOT NULL, state BLOB NOT NULL, gone TEXT NOT NULL DEFAULT '', PRIMARY KEY (source, number)
 ) STRICT, WITHOUT ROWID;
 
 CREATE TABLE source_member (

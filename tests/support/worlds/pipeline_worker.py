@@ -45,7 +45,7 @@ class Worker:
     def finish(self, key):
         site, order = self.site, self.site.attempts[key]
         graph, run = site.graph_of(order.run), site.queries().run(order.run)
-        assigned = read_assigned(site.queries(), graph, order.run, order.index, False)
+        assigned = read_assigned(site.queries(), graph, order.run, order.index)
         if assigned.refusal:
             return self.fail(key, assigned.refusal)
         task, tick = graph.task(order.index), datetime.fromtimestamp(run.tick / 1000, UTC)

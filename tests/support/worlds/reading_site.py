@@ -73,7 +73,7 @@ class Days:
     def _finish(self, key):
         site, order = self.site, self.site.attempts[key]
         graph = site.graph_of(order.run)
-        assigned = read_assigned(site.queries(), graph, order.run, order.index, False)
+        assigned = read_assigned(site.queries(), graph, order.run, order.index)
         if error := assigned.refusal or (self._date(key) in self.broken and "broken"):
             del site.attempts[key]
             site.report_on(key, state=AttemptState.FAILED, error=error)

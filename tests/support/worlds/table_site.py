@@ -24,7 +24,7 @@ from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_rows import latest_key
 from grampus.ledger.runs.flow_commands import AddSelectors
 from grampus.ledger.runs.partition_rows import read_partitions
-from grampus.scheduler.workers.given_datasets import read_datasets, read_warnings
+from grampus.scheduler.workers.given_datasets import read_datasets
 from tests.support.worlds.datasets_site import Site, blob, change
 
 TODAY, YESTERDAY, ITEM = "day={{ params.date }}", "day={{ params.before }}", "day={{ item }}"
@@ -113,9 +113,7 @@ class TableSite(Site):
         assert not refusal
         listed = found[0].partitions
         partitions = decode_partitions(listed.data or blobs[listed.hash]) if listed else []
-        warnings = [
-            x for x in (*self.warnings(run), *read_warnings(*task)) if "already writes" not in x
-        ]
+        warnings = self.warnings(run)
         return {each.name: self.texts[each.hash] for each in partitions}, " ".join(warnings)
 
     def seen(self, run):

@@ -11,7 +11,6 @@ from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import DeleteRun, SubmitRun
 from grampus.ledger.runs.flow_commands import DecideTasks, Decision
 from grampus.ledger.versions import newest
-from grampus.scheduler.workers.given_datasets import read_warnings
 from tests.support.worlds.datasets_site import Site, change, reader, writer
 from tests.unit.ledger.test_dataset_flow import FAILED, play, retry
 from tests.unit.ledger.test_ledger_dataset_runs import PLAIN
@@ -44,10 +43,9 @@ def by_hand(site, *outcomes):
 def mailed(site, date, workflow="mail"):
     """Returns what a report reads, and its warnings."""
     run = site.start(workflow, date)
-    (text,), queries = site.given(run), site.queries()
-    of_leader = read_warnings(queries, queries.graph(workflow, 1), run, 0)
+    (text,) = site.given(run)
     site.end(run)
-    return text, " ".join([*site.warnings(run), *of_leader])
+    return text, " ".join(site.warnings(run))
 
 
 def test_going_back_only_warns_the_readers_whose_data_it_took_back():

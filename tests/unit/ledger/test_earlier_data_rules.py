@@ -63,7 +63,7 @@ def load(site, *dates):
 def refusal_of(site, run):
     site.lead()
     index = site.attempts[site.attempt_of(run)].index
-    return read_assigned(site.queries(), site.graph_of(run), run, index, is_trial=False).refusal
+    return read_assigned(site.queries(), site.graph_of(run), run, index).refusal
 
 
 def problems_of(site, workflow):

@@ -11,6 +11,7 @@ from grampus.ledger.backfills.commands import StartBackfill
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.deployments import files_versions, guards, history
 from grampus.ledger.deployments.commands import (
+    ApplyFromProject,
     Deployment,
     Outcome,
     RecordOrigin,
@@ -46,11 +47,16 @@ def member(text):
     return ApplyService(1, workflow.name, needs, packed, None, "ann")
 
 
+def in_file(text, project="shop", file=None):
+    inner = member(text)
+    return ApplyFromProject(1, inner.name, project, file or f"{inner.name}.yaml", inner)
+
+
 class Site:
-    def __init__(self):
+    def __init__(self, version=None):
         self.ledger = Ledger(None)
         self.query = self.ledger.database.query
-        self.do(RaiseVersion(0, newest()))
+        self.do(RaiseVersion(0, version or newest()))
 
     def do(self, *commands):
         encoded = [msgspec.msgpack.encode(command) for command in commands]
@@ -93,7 +99,7 @@ def site():
 def test_pruning_removes_only_what_the_source_has_deployed(site):
     site.do(member("h"))
     site.deploy("o", source="other")
-    site.do(member("workflow: c\ntasks: {by_hand: {shell: x}}"))
+    site.do(in_file("workflow: c\ntasks: {by_hand: {shell: x}}"))
     assert [each.change for each in site.deploy("a", "b", prune=False).others] == ["gone"]
     assert site.refused("a", "b", dry_run=True) == ""
     assert [(each.name, each.change) for each in site.deploy("a", "b").others] == [("c", "pruned")]
@@ -208,7 +214,7 @@ def test_a_pool_is_pruned_when_nothing_declares_or_uses_it(site):
 
 
 def test_an_origin_is_recorded_once_and_a_rollback_copies_it(site):
-    site.do(member("workflow: a\ntasks: {b: {shell: x}}"))
+    site.do(in_file("workflow: a\ntasks: {b: {shell: x}}"))
     for version, commit in ((1, "aa"), (2, "bb"), (2, "cc"), (9, "dd")):
         site.do(RecordOrigin(1, "a", version, "a.py", Checkout(commit=commit)))
     assert site.do(RollBackWorkflow(1, "a", 1, member("a"))) == (3, True)

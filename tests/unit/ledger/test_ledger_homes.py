@@ -8,7 +8,12 @@ from grampus.domain.definition.origin import Checkout
 from grampus.domain.validation.airflow import check_airflow
 from grampus.domain.workflow import Airflow, AirflowHome, Workflow
 from grampus.ledger.commands import RaiseVersion, Refusal
-from grampus.ledger.deployments.commands import Deployment, RollBackWorkflow, deploy_commands
+from grampus.ledger.deployments.commands import (
+    ApplyFromProject,
+    Deployment,
+    RollBackWorkflow,
+    deploy_commands,
+)
 from grampus.ledger.homes.commands import PlaceHome
 from grampus.ledger.homes.queries import find_deleted
 from grampus.ledger.keys.join_token_commands import CreateToken, RevokeWorker, UseToken
@@ -143,7 +148,8 @@ def test_only_the_projects_dags_get_its_home_which_goes_with_the_last_one():
     site, folders = Site(), ["airflow/shop.1", "airflow/shop.2", "airflow/unknown.1"]
     site.do(PlaceHome("shop", 1, "w", "w", True, "r"), publish(2, dag("stranger")))
     assert "only DAGs of the project" in site.given("stranger", 1)[1]
-    site.do(publish(2, dag("a", home=None)), publish(2, dag("stranger", home=None)))
+    own = ApplyFromProject(2, "a", "shop", "a.py", publish(2, dag("a", home=None)))
+    site.do(own, publish(2, dag("stranger", home=None)))
     assert not site.given("a", 2)[0].disk
     assert site.given("stranger", 2) == (None, "")
     for name in "ab":

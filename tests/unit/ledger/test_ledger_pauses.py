@@ -77,7 +77,7 @@ def test_both_pauses_hold_their_ticks_through_an_outage_after_a_deploy(world):
     world.pause("schedule", until=tick("11-21 12:00"))
     world.pause("workflow")
     world.is_down = True
-    world.apply(flow("load", description="new"))
+    world.deploy(flow("load", description="new"))
     world.outage("11-23 12:00")
     assert world.ran() == [END]
 
@@ -182,7 +182,7 @@ def test_a_project_whose_schedule_is_gone_changes_nothing(world):
 @KINDS
 def test_an_airflow_dag_keeps_the_ticks_of_its_pause(world, kind):
     world.is_down = True
-    world.apply(flow("load", airflow_rules=3))
+    world.deploy(flow("load", airflow_rules=3))
     world.pause(kind)
     due = plan_ends(world.queries(), END, world.epoch)
     assert due == (END, [EndPause(END, kind, "load", END)])
@@ -191,7 +191,7 @@ def test_an_airflow_dag_keeps_the_ticks_of_its_pause(world, kind):
 def test_resuming_a_dag_after_a_given_run_clears_the_end(world):
     """The leader would try to end that pause again and again, and start no tick meanwhile."""
     world.is_down = True
-    world.apply(flow("load", airflow_rules=3))
+    world.deploy(flow("load", airflow_rules=3))
     world.pause()
     version = world.queries().schedule("load").version
     assert world.do(TakeOverSchedule(world.now, "load", version, None, b"", END, True)) == "active"

@@ -190,7 +190,7 @@ def assigned_to(site, *tasks, **options):
     site.publish(name := f"w{len(site.log)}", *tasks, data_rules=3, **options)
     run = site.start(name, 1)
     site.lead()
-    return read_assigned(site.queries(), site.graph_of(run), run, 0, is_trial=True)
+    return read_assigned(site.queries(), site.graph_of(run), run, 0)
 
 
 @pytest.mark.parametrize(

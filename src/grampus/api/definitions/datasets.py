@@ -114,6 +114,7 @@ def describe_other_writers(queries: RunQueries, name: str, visible: Visible) -> 
     added = read_written(queries, name, newest) - read_written(queries, name, before)
     if added and (graph := queries.graph(name, newest or 0)):
         added -= read_inherited(queries, graph.workflow.renamed_from)
+        added -= {use.dataset for task in graph.tasks for use in uses_of(task) if use.is_shared}
     return [
         describe_joining(dataset, list(filter(visible.has, others)))
         for dataset in sorted(added)

@@ -69,7 +69,7 @@ async def _collect(
             for use in uses_of(task):
                 uses = found.setdefault(use.dataset, _Uses())
                 (uses.writers if use.is_write else uses.readers).add(workflow.name)
-                if use.is_write and use.dataset not in written:
+                if use.is_write and not use.is_shared and use.dataset not in written:
                     uses.new_writers.add(workflow.name)
                 pair = use.dataset, f"{bundle_path(task, use.folder)}/"
                 folders.setdefault(workflow.bundle, set()).add(pair)

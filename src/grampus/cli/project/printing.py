@@ -102,7 +102,7 @@ def print_deployment(result: Deployment, *, is_rollback: bool = False) -> None:
     print_data("\n".join([*lines, f"{verb} {result.source}{commit}: {summary}"]))
     # A note explains why pruning has kept something.
     if any(each.change == "gone" and not each.notes for each in result.items):
-        note("what is gone from the project keeps running; to remove it, add --prune")
+        note("what is gone from the project stays in the cluster; to remove it, add --prune")
     if result.dry_run:  # Afterward, the workflow's own notes say so.
         warn_of_joining(result)
     if result.dry_run and not result.refusals:

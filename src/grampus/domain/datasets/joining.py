@@ -1,4 +1,4 @@
-"""The warning for a workflow that begins to write a dataset which another project writes."""
+"""The note for a second writer of a dataset that doesn't belong to another project."""
 
 from __future__ import annotations
 

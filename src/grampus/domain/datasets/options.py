@@ -31,6 +31,7 @@ class DatasetUse(NamedTuple):
     #: True for a read of a dataset that the task also writes.
     is_also_written: bool = False
     allows_empty: bool = False
+    is_shared: bool = False
 
     @property
     def key(self) -> str:
@@ -60,7 +61,7 @@ def uses_of(task: Task) -> Iterator[DatasetUse]:
         name, write = dataset.removesuffix(LATEST), write_in_full(write_entry)
         yield DatasetUse(
             "writes", name, write.folder, partitions=write.partitions, replaces=write.replace,
-            allows_empty=write.allow_empty,
+            allows_empty=write.allow_empty, is_shared=write.shared,
         )  # fmt: skip
 
 
@@ -100,11 +101,18 @@ def has_allow_empty(task: Task) -> bool:
     return any(write_in_full(entry).allow_empty for entry in task.writes.values())
 
 
-def without_allow_empty(task: Task) -> Task:
-    """Only the ledger checks that option, so workers needn't know it."""
-    if not has_allow_empty(task):
+def has_shared_writes(task: Task) -> bool:
+    return any(write_in_full(entry).shared for entry in task.writes.values())
+
+
+def without_ledger_options(task: Task) -> Task:
+    """Only the ledger checks `allow_empty` and `shared`, so workers needn't know them."""
+    if not (has_allow_empty(task) or has_shared_writes(task)):
         return task
-    writes = {key: replace(write_in_full(x), allow_empty=False) for key, x in task.writes.items()}
+    writes = {
+        key: replace(write_in_full(entry), allow_empty=False, shared=False)
+        for key, entry in task.writes.items()
+    }
     return replace(task, writes=_normal_entries(writes))
 
 

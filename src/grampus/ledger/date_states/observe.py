@@ -13,6 +13,7 @@ from grampus.ledger.dates.commands import AcceptTicks
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dag_rows import NEVER_RESUMED
 from grampus.ledger.runs.events import RunFinished, RunRetried, RunSubmitted, TickDone
+from grampus.ledger.runs.gone_rows import GONE
 from grampus.ledger.subject import Subject, after, on_events
 from grampus.ledger.succeeded_ticks.apply import RunTick, record_ticks
 
@@ -98,7 +99,7 @@ def _kind_of(event: TickDone) -> rows.Kind:
     if event.outcome == "failed":
         return "failed"
     if event.outcome == "paused":
-        return "paused"
+        return "missed" if event.reason.endswith(GONE) else "paused"  # Nobody has chosen it.
     return "excluded" if event.reason.startswith(_BY_CHOICE) else "missed"
 
 

@@ -52,6 +52,8 @@ class Deployment(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     restores: tuple[int, ...] | UnsetType = UNSET
     #: By pool. Unset if none has a rate.
     rates: dict[str, str] | UnsetType = UNSET
+    #: From apply version 15: workflows that aren't gone, although they aren't among the members.
+    skipped: tuple[str, ...] | UnsetType = UNSET
 
 
 class Deploy(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="deploy"):
@@ -94,6 +96,19 @@ class Outcome(Struct, frozen=True):
     refusals: list[str]
 
 
+class ApplyFromProject(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="apply-from-project"
+):
+    """Publishes a definition from a file of a project, without deploying the rest. It can be in
+    the list of a `PublishAll`. Answers like `member`."""
+
+    at: int
+    name: str
+    project: str
+    file: str
+    member: Member
+
+
 class RecordOrigin(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-origin"
 ):
@@ -130,7 +145,7 @@ class RecordFileChanges(
     changes: FileChanges
 
 
-DeploymentCommand = Deploy | RecordFileChanges | RecordOrigin | RollBackWorkflow
+DeploymentCommand = ApplyFromProject | Deploy | RecordFileChanges | RecordOrigin | RollBackWorkflow
 
 
 def deploy_commands(

@@ -30,30 +30,5 @@ def read_inherited(queries: RunQueries, renamed_from: str) -> set[str]:
     return read_written(queries, renamed_from, version_before(queries, renamed_from, 2**31))
 
 
-def is_joining(queries: RunQueries, run: str, workflow: str, dataset: str) -> bool:
-    """Returns True if this run is its workflow's first to write a dataset that only other projects
-    have written. A sub-run counts as part of its parent."""
-    db = queries.database
-    for table in ("dataset_write WHERE", "dataset_version WHERE trial = '' AND"):
-        if db.one(f"SELECT 1 FROM {table} name = ? AND workflow = ? LIMIT 1", (dataset, workflow)):
-            return False
-    if db.one("SELECT 1 FROM origin WHERE run = ? AND owner != ''", (run,)):
-        return False
-    earlier = (
-        "SELECT 1 FROM dataset_use u CROSS JOIN run r ON r.id = u.run WHERE u.name = ? AND u.writes"
-        " AND r.workflow = ? AND r.state = 'SUCCEEDED'"
-        " AND NOT EXISTS (SELECT 1 FROM trial_run WHERE run = r.id) LIMIT 1"
-    )
-    if db.one(earlier, (dataset, workflow)):
-        return False
-    rows = db.query(
-        "SELECT DISTINCT v.workflow FROM dataset_version v CROSS JOIN workflow w"
-        " ON w.name = v.workflow WHERE v.name = ? AND v.trial = '' AND NOT w.deleted",
-        (dataset,),
-    )
-    writers = [name for (name,) in rows]
-    return bool(writers) and _outside(queries, source_of(queries, workflow), writers) == writers
-
-
 def _outside(queries: RunQueries, source: str, workflows: Iterable[str]) -> list[str]:
     return [name for name in workflows if not source or source_of(queries, name) != source]

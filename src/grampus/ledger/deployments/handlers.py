@@ -15,6 +15,7 @@ from msgspec import UNSET
 
 from grampus.ledger.access import audit
 from grampus.ledger.alerts.commands import RUN_CHANNEL
+from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dates import pruning
 from grampus.ledger.deployments import files_versions, guards, history, origins, restoring, settings
@@ -28,6 +29,8 @@ from grampus.ledger.deployments.commands import (
     RecordOrigin,
     RollBackWorkflow,
 )
+from grampus.ledger.deployments.dataset_owners import DatasetOwners
+from grampus.ledger.deployments.gone import describe, leave, list_gone, settle_members
 from grampus.ledger.deployments.kept_dates import KeptDates
 from grampus.ledger.publishing.handlers import apply_members, take_parts
 from grampus.ledger.runs.apply.rows.pause_rows import Pause, set_end
@@ -82,9 +85,12 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
     if deployment.restores is not UNSET:
         return _roll_back(handlers, tx, at, deployment, last, gone, dates)
     replaced = history.read_members(db, declared.union(before, dates.renamed))
+    were_gone = list_gone(tx, replaced)
     found = list(settings.set_pools(handlers, tx, deployment))
-    members = _publish(handlers, tx, at, deployment)
+    members = _check_datasets(tx, deployment, _publish(handlers, tx, at, deployment))
     dates.finish(handlers, at, members)
+    settle_members(handlers, tx, at, deployment, members)
+    has_left = leave(handlers, tx, at, deployment, gone)
     found += settings.set_rates(handlers, tx, deployment)
     found += settings.set_rules(handlers, tx, at, deployment)
     refusals = [each.reason for each in found if isinstance(each, Refusal)]
@@ -107,12 +113,11 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
     others += dates.describe_renamed()
     others += _prune(handlers, tx, at, deployment, gone)
     others += settings.prune_pools(handlers, tx, at, deployment)
-    has_changed = any(each.created or each.changes for each in published) or any(
-        each.change not in ("same", "gone") for each in others
-    )
+    changes_members = has_left or any(each.created or each.changes for each in published)
+    has_changed = changes_members or any(each.change not in ("same", "gone") for each in others)
     if has_changed:
         refusals += [*guards.check_order(deployment, last), *guards.check_age(deployment, last)]
-        _remember(tx, source, last, replaced, others, published)
+        _remember(tx, source, last, replaced, were_gone, others, changes_members)
     if has_changed or guards.is_newer(deployment, last):
         checkout = deployment.checkout
         db.execute(
@@ -130,8 +135,9 @@ def _remember(
     source: str,
     last: guards.Deployed,
     replaced: dict[str, history.EarlierMember],
+    were_gone: Sequence[str],
     others: Sequence[Changed],
-    published: Sequence[Published],
+    changes_members: bool,
 ) -> None:
     changed = [each for each in others if each.change not in ("same", "gone")]
     # The name of a rule has its recipients, which only admins may see.
@@ -140,9 +146,9 @@ def _remember(
         names.append("alert rules")
     # A workflow that waits for its pruning counts as a change in every deployment.
     has_pruned = any(each.name in replaced for each in changed)
-    if names or has_pruned or any(each.created or each.changes for each in published):
+    if names or has_pruned or changes_members:
         earlier = history.Earlier(last.commit, last.committed_at, replaced, names)
-        history.remember(tx.db, source, last.number, earlier)
+        history.remember(tx.db, source, last.number, earlier, were_gone)
 
 
 def _roll_back(
@@ -192,6 +198,9 @@ def _restore(
 
     results = _publish({**handlers, ApplyService: apply_planned}, tx, at, deployment)
     dates.finish(handlers, at, results)
+    if tx.version >= GUARD_VERSION:
+        were_gone = history.read_gone(tx.db, deployment.source)
+        settle_members(handlers, tx, at, deployment, results, were_gone)
     replaced |= history.read_members(tx.db, dates.renamed.values())  # Their pauses have moved.
     for member, result in zip(deployment.members, results, strict=True):
         if isinstance(result, Published) and (name := member.name) in earlier:
@@ -249,6 +258,19 @@ def _publish(
     return results
 
 
+def _check_datasets(
+    tx: RunTransaction, deployment: Deployment, results: list[Published | str]
+) -> list[Published | str]:
+    """Call it once the members are published, because a workflow takes its datasets along."""
+    if tx.version < GUARD_VERSION or not (source := deployment.source):
+        return results
+    owners = DatasetOwners(tx, source)
+    return [
+        result if isinstance(result, str) else owners.check(member, source) or result
+        for member, result in zip(deployment.members, results, strict=True)
+    ]
+
+
 def _replicas(tx: RunTransaction, name: str) -> int | None:
     count: int | None = tx.db.value("SELECT replicas FROM service WHERE name = ?", (name,))
     return count
@@ -273,7 +295,8 @@ def _prune(
     for name in gone:
         is_service = _replicas(tx, name) is not None
         if not deployment.prune:
-            yield Changed("service" if is_service else "workflow", name, "gone")
+            note = describe(tx, deployment, name)
+            yield Changed("service" if is_service else "workflow", name, "gone", note)
         elif is_service:
             handlers[DeleteService](tx, DeleteService(at, name, deployment.by))
             yield Changed("service", name, "pruned")

@@ -3,7 +3,7 @@ and forgets it, so the next one goes further back."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 import msgspec
 from msgspec import Struct
@@ -74,8 +74,8 @@ def read_schedules(db: Database, workflow: str) -> dict[str, bool]:
     return {name: bool(paused) for name, paused in rows}
 
 
-def remember(db: Database, source: str, number: int, earlier: Earlier) -> None:
-    """Call it after the deployment."""
+def remember(db: Database, source: str, number: int, earlier: Earlier, gone: Sequence[str]) -> None:
+    """Call it after the deployment. `gone` has the members that were gone before it."""
     members = dict(earlier.members)
     services = [name for name, each in members.items() if each.replicas is not None]
     present = read_members(db, members)
@@ -88,11 +88,22 @@ def remember(db: Database, source: str, number: int, earlier: Earlier) -> None:
         if now is not None and now.replicas == before.replicas:
             members[name] = replace(members[name], replicas=None)
     state = msgspec.msgpack.encode(replace(earlier, members=members))
-    db.execute("INSERT OR REPLACE INTO source_history VALUES (?, ?, ?)", (source, number, state))
+    db.execute(
+        "INSERT OR REPLACE INTO source_history (source, number, state) VALUES (?, ?, ?)",
+        (source, number, state),
+    )
+    if gone:
+        sql = "UPDATE source_history SET gone = ? WHERE source = ? AND number = ?"
+        db.execute(sql, (" ".join(gone), source, number))
     kept = f"SELECT number {_NEWEST} {KEPT_STATES}"
     db.execute(
         f"DELETE FROM source_history WHERE source = ?1 AND number NOT IN ({kept})", (source,)
     )
+
+
+def read_gone(db: Database, source: str) -> list[str]:
+    """Returns the members of the newest state that were gone."""
+    return str(db.value(f"SELECT gone {_NEWEST} 1", (source,)) or "").split()
 
 
 def forget_newest(db: Database, source: str) -> None:

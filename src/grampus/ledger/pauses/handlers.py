@@ -6,11 +6,14 @@ outlasts its pause.
 
 from __future__ import annotations
 
+from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.pauses.commands import EndPause, PauseProject, PauseUntil
 from grampus.ledger.runs.apply.rows.pause_rows import Kind, Pause, read_pause, set_end
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import DeleteWorkflow, PauseSchedule, PauseWorkflow, Refusal
 from grampus.ledger.runs.dag_rows import NEVER_RESUMED
+from grampus.ledger.runs.gone_rows import GONE, is_gone
 from grampus.ledger.subject import Handlers, Subject, after
 
 _EXISTS = "SELECT 1 FROM schedule WHERE workflow = ?"
@@ -44,7 +47,7 @@ def pause_project(handlers: Handlers, tx: RunTransaction, command: PauseProject)
         return Refusal("conflict", f"{command.project} has just been deployed again, so try again")
     for name in command.schedules:
         before = read_pause(tx, "schedule", name)
-        if before is None or before.with_project:
+        if before is None or before.with_project or _is_taken_over(tx, before, command):
             _set_paused(handlers, tx, at, "schedule", name, command.by, paused=command.paused)
             if command.paused:
                 set_end(tx, at, "schedule", name, Pause(until, with_project=True))
@@ -55,12 +58,27 @@ def pause_project(handlers: Handlers, tx: RunTransaction, command: PauseProject)
     return others
 
 
+def _is_taken_over(tx: RunTransaction, pause: Pause, command: PauseProject) -> bool:
+    """A workflow that returns to a paused project has to stay paused."""
+    return command.paused and tx.version >= GUARD_VERSION and pause.by == GONE
+
+
 def _set_paused(
     handlers: Handlers, tx: RunTransaction, at: int, kind: Kind, name: str, by: str, *, paused: bool
 ) -> object:
     if kind == "workflow":
         return handlers[PauseWorkflow](tx, PauseWorkflow(at, name, paused))
+    if not paused and _stays_paused(tx, name):
+        tx.db.execute("UPDATE schedule SET paused_by = ? WHERE workflow = ?", (GONE, name))
+        paused, by = True, GONE
     return handlers[PauseSchedule](tx, PauseSchedule(at, name, paused, by))
+
+
+def _stays_paused(tx: RunTransaction, schedule: str) -> bool:
+    """If its workflow is gone, only a person who names the schedule can resume it."""
+    if tx.version < GUARD_VERSION or read_pause(tx, "schedule", schedule) is None:
+        return False
+    return is_gone(tx.db, workflow_of(schedule))
 
 
 def clear_end(

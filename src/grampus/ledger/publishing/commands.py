@@ -84,9 +84,10 @@ def trial_commands(id: str, group: TrialGroup) -> list[PublishingCommand]:
 
 
 def publish_commands(
-    at: int, id: str, members: Sequence[Member], *, dry_run: bool = False
+    at: int, id: str, members: Sequence[Struct], *, dry_run: bool = False
 ) -> list[PublishingCommand]:
-    """Returns the commands that publish `members`, in order."""
+    """Returns the commands that publish `members`, in order. Each is a `Member`, or an
+    `ApplyFromProject`."""
     staged, last = split_into_parts(at, id, msgspec.msgpack.encode(members))
     return [*staged, PublishAll(at, id, len(staged), last, dry_run)]
 

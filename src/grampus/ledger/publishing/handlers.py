@@ -56,12 +56,15 @@ def take_parts(tx: RunTransaction, at: int, id: str, count: int, rest: bytes) ->
 
 
 def publish_all(
-    handlers: Handlers, tx: RunTransaction, command: PublishAll
+    handlers: Handlers,
+    tx: RunTransaction,
+    command: PublishAll,
+    decoder: msgspec.msgpack.Decoder[Any] = _DECODER,
 ) -> list[object] | Refusal:
     data = take_parts(tx, command.at, command.id, command.staged, command.data)
     if isinstance(data, Refusal):
         return data
-    members = _DECODER.decode(data)
+    members = decoder.decode(data)
     with tx.savepoint() as undo:
         answers = apply_members(handlers, tx, members)
         if command.dry_run or any(isinstance(answer, Refusal) for answer in answers):

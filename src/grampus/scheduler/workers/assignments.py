@@ -200,9 +200,7 @@ class AssignmentBuilder:
             return None
         if not may_get_many(self._queries, run.graph, order.run, order.index):
             return None
-        return lambda queries: read_assigned(
-            queries, run.graph, order.run, order.index, run.is_trial
-        )
+        return lambda queries: read_assigned(queries, run.graph, order.run, order.index)
 
     def build(
         self, order: SendAssign, team: str = "", assigned: AssignedDatasets | None = None
@@ -289,7 +287,7 @@ class AssignmentBuilder:
         dataset_warnings: tuple[str, ...] = ()
         if run.graph.has_datasets:
             datasets, unknown, dataset_warnings, new_blobs = assigned or read_assigned(
-                self._queries, run.graph, order.run, order.index, run.is_trial
+                self._queries, run.graph, order.run, order.index
             )
             self._new_blobs.update(new_blobs)
             refusal = refusal or unknown

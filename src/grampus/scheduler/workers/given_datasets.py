@@ -9,14 +9,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from grampus.domain.datasets.formats import NEWEST_FORMAT
-from grampus.domain.datasets.joining import describe_joining
 from grampus.domain.datasets.no_data import empty_key
 from grampus.domain.datasets.options import DatasetUse, uses_of
 from grampus.domain.datasets.partition_names import depth_of, is_pattern, select
 from grampus.domain.datasets.records import describe_no_records, is_records, owner_of
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.ledger.datasets.records import read_recording
-from grampus.ledger.deployments.dataset_writers import is_joining
 from grampus.ledger.runs.dataset_flow.dated_writers import DatedWriter, find_dated_writer
 from grampus.ledger.runs.dataset_flow.earlier_rules import (
     has_earlier_rules,
@@ -66,9 +64,7 @@ class AssignedDatasets(NamedTuple):
     new_blobs: Mapping[str, bytes] = {}
 
 
-def read_assigned(
-    queries: RunQueries, graph: Graph, run: str, index: int, is_trial: bool
-) -> AssignedDatasets:
+def read_assigned(queries: RunQueries, graph: Graph, run: str, index: int) -> AssignedDatasets:
     if not graph.datasets_of(index):
         return AssignedDatasets()
     new_blobs: dict[str, bytes] = {}
@@ -77,7 +73,6 @@ def read_assigned(
             return AssignedDatasets(refusal=reason)
         given, refusal = read_datasets(queries, graph, run, index, new_blobs)
         warnings = tuple(_describe_unmatched(queries.database, graph, run, index, given))
-        warnings += () if is_trial else read_warnings(queries, graph, run, index)
     return AssignedDatasets(given, refusal, warnings, new_blobs)
 
 
@@ -240,15 +235,6 @@ def _describe_unknown(name: str, may_be_optional: bool) -> str:
             " in `reads`"
         )
     return text
-
-
-def read_warnings(queries: RunQueries, graph: Graph, run: str, index: int) -> tuple[str, ...]:
-    """For a published workflow. They don't name the others, which a viewer might not see."""
-    if trial_of(queries.database, run):
-        return ()
-    written, workflow = sorted(graph.task(index).writes), graph.workflow.name
-    joined = (describe_joining(x) for x in written if is_joining(queries, run, workflow, x))
-    return tuple(joined)
 
 
 def with_format(assign: Assign) -> Assign:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
@@ -41,7 +40,7 @@ from grampus.sdk.publishing.code_checks import check_code
 from grampus.sdk.publishing.new_files import find_new_files
 from grampus.sdk.publishing.notebook_params import with_written_params
 from grampus.sdk.publishing.refusals import NOTHING, locate_items, refusal, with_outcome
-from grampus.sdk.publishing.server import Server
+from grampus.sdk.publishing.server import Server, as_text
 from grampus.system.portable import relative_name
 from grampus.system.project_root import find_root
 
@@ -80,9 +79,9 @@ def deploy(
             return Deployment(
                 source=file.name, dry_run=True, items=[], refusals=refusals, dags=dags.reports
             )
+        names = {each.workflow.name for each in loaded}
+        gone = [(each.name, each.file) for each in source.members if each.name not in names]
         if prune:
-            names = {each.workflow.name for each in loaded}
-            gone = [(each.name, each.file) for each in source.members if each.name not in names]
             check_gone(project, loaded, dags.check_gone(gone))
     except InvalidInput as error:
         raise with_outcome(error, NOTHING) from None
@@ -94,7 +93,9 @@ def deploy(
         "ancestors": list_ancestors(project.root, checkout.commit, source.commit),
         "whole": bool(file.workflows),
     }  # fmt: skip
-    files = [_as_text(project.name_of(each.source)) for each in loaded]
+    if source.is_guarded and not prune:
+        options["skipped"] = _find_skipped(project, loaded, dags, gone)
+    files = [as_text(project.name_of(each.source)) for each in loaded]
     stored = {each.bundle for each in source.members}
     changed = [each for each in loaded if each.project and each.workflow.bundle not in stored]
     if changed and not confirmed:
@@ -115,6 +116,19 @@ def deploy(
         refusals=[*refusals, *answer.refusals],
         notes=list(dict.fromkeys([*git_notes, *map(str, notes), *answer.notes])),
     )  # fmt: skip
+
+
+def _find_skipped(
+    project: Project, loaded: Sequence[Loaded], dags: Dags, gone: Sequence[tuple[str, str]]
+) -> list[str]:
+    """Returns the workflows that may only seem to be gone: those that pruning would refuse."""
+    skipped = []
+    for name, file in gone:
+        try:
+            check_gone(project, loaded, dags.check_gone([(name, file)]))
+        except InvalidInput:
+            skipped.append(name)
+    return skipped
 
 
 def compare(transport: Transport, loaded: Sequence[Loaded], file: ProjectFile) -> Deployment:
@@ -189,10 +203,6 @@ def record_origins(
             continue
         if top not in checkouts:
             checkouts[top] = read_checkout(top)
-        body = {"checkout": checkouts[top], "file": _as_text(relative_name(each.source, top))}
+        body = {"checkout": checkouts[top], "file": as_text(relative_name(each.source, top))}
         path = f"{API}/workflows/{each.workflow.name}/versions/{version}/origin"
         transport.request("PUT", path, body=body)
-
-
-def _as_text(path: str) -> str:
-    return os.fsencode(path).decode(errors="replace")

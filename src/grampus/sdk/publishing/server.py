@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Sequence
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from functools import partial
 from typing import Any
 
@@ -14,7 +15,7 @@ from grampus import ids
 from grampus.domain.definition.version import OLDEST_DEFINITIONS
 from grampus.domain.required_version import describe_new_features, required_apply_version
 from grampus.domain.workflow import Workflow
-from grampus.errors import NotFound, Problem, VersionMismatch
+from grampus.errors import Forbidden, NotFound, Problem, VersionMismatch
 from grampus.http_client.transport import Transport, encode_json, time_to_check
 from grampus.sdk.answers import Applied, WorkflowInfo
 from grampus.sdk.http.documents import API, Documents
@@ -23,6 +24,7 @@ from grampus.sdk.http.versions import UPGRADE, cluster_version, needing
 from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.publishing.new_files import Source, check_unconfirmed
 from grampus.sdk.publishing.refusals import NOTHING, refusal, with_outcome
+from grampus.system.portable import relative_name
 
 
 class _AllApplied(Struct):
@@ -38,10 +40,15 @@ def needing_features(api: Documents, workflow: Workflow) -> AbstractContextManag
     return needing(api, required_apply_version(workflow), partial(describe_new_features, workflow))
 
 
+def as_text(path: str) -> str:
+    return os.fsencode(path).decode(errors="replace")
+
+
 class Server:
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
         self.api = Documents(transport)
+        self._is_guarded: bool | None = None
 
     def has_bundle(self, hash: str) -> bool:
         path = f"{API}/bundles/{hash}"
@@ -87,10 +94,22 @@ class Server:
         ]:
             raise with_outcome(refusal(problems, VersionMismatch), NOTHING) from None
 
+    def _project_file(self, loaded: Loaded) -> dict[str, Any]:
+        """Returns the fields that say where it is declared, if the cluster knows them."""
+        if (project := loaded.project) is None:
+            return {}
+        if self._is_guarded is None:
+            self._is_guarded = True
+            with suppress(Forbidden):  # A token may be limited to publishing.
+                self._is_guarded = self.source(project.name).is_guarded
+        file = as_text(relative_name(loaded.source, project.root))
+        return {"project": project.name, "file": file} if self._is_guarded else {}
+
     def apply_all(self, loaded: Sequence[Loaded], *, dry_run: bool) -> list[Applied]:
         """Publishes all definitions or none."""
         items = [
             {"definition": msgspec.Raw(each.workflow.content()), "replicas": each.replicas}
+            | self._project_file(each)
             for each in loaded
         ]
         body = encode_json({"items": items, "dry_run": dry_run})
@@ -102,7 +121,7 @@ class Server:
     def apply_one(self, loaded: Loaded) -> Applied:
         path = "/workflows"
         definition = loaded.workflow.content()
-        body: dict[str, Any] = {"definition": msgspec.Raw(definition)}
+        body: dict[str, Any] = {"definition": msgspec.Raw(definition), **self._project_file(loaded)}
         if loaded.workflow.service is not None:
             path, body["replicas"] = "/services", loaded.replicas
         with needing_features(self.api, loaded.workflow):

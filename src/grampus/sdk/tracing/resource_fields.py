@@ -81,7 +81,7 @@ def dataset_reads(value: Any) -> dict[str, str | DatasetRead]:
 
 
 def dataset_writes(value: Any) -> dict[str, str | DatasetWrite]:
-    entries = _dataset_entries(value, ("replace", "allow_empty"))
+    entries = _dataset_entries(value, ("replace", "allow_empty", "shared"))
     return {key: x if isinstance(x, str) else DatasetWrite(**x) for key, x in entries.items()}
 
 

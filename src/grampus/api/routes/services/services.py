@@ -13,6 +13,7 @@ from fastapi import Path, Query, Request, Response
 
 from grampus.api.definitions.admission import admit
 from grampus.api.definitions.file_changes import record_file_changes
+from grampus.api.definitions.project_files import with_project
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import TheBackend, TheState, new_router, wait_until_current
 from grampus.api.gateway_url import is_starting, service_url_for
@@ -196,7 +197,8 @@ async def apply_service(
     await record_file_changes(backend, [workflow])
     command = ApplyService(backend.clock.now(), workflow.name, needs, packed, body.replicas, author)
     what = f"{workflow.name} is a service"
-    answer = await propose_newer(backend, command, lambda known: what)
+    located = await with_project(backend, command, body.project, body.file)
+    answer = await propose_newer(backend, located, lambda known: what)
     version, created = msgspec.convert(answer, tuple[int, bool])
     note = await remarks_on(backend, workflow, created, uploads.rights.visible, command.at)
     return ServiceApplied(name=workflow.name, version=version, created=created, note=note)

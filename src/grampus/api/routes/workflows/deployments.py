@@ -18,6 +18,7 @@ from pydantic import ValidationError
 
 from grampus.api.backend import Backend
 from grampus.api.definitions.file_changes import record_file_changes
+from grampus.api.definitions.project_files import guards_projects
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.deployments.datasets import list_datasets
 from grampus.api.deployments.plans import Plan, describe_other, spend_on_plan
@@ -72,12 +73,8 @@ _ROUTE: dict[str, Any] = {
 }
 
 
-class _Item(Item, forbid_unknown_fields=True, gc=False):
-    file: Annotated[str, Meta(max_length=1024)] = ""
-
-
 class _Items(msgspec.Struct):
-    items: Annotated[list[_Item], Meta(min_length=1, max_length=MAX_DEFINITIONS)]
+    items: Annotated[list[Item], Meta(min_length=1, max_length=MAX_DEFINITIONS)]
 
 
 @router.post(
@@ -129,6 +126,7 @@ async def get_source(
         view,
         members=[SourceMember.of(each) for each in view.members],
         takes_ancestors=True,
+        is_guarded=await guards_projects(backend),
     )
 
 
@@ -143,6 +141,7 @@ async def _deploy(
     workflows, members = await read_members(backend, uploads, items, author, problems)
     if not members:
         return problems.answer(request)
+    skipped = tuple(asked.skipped) if asked.skipped and await guards_projects(backend) else ()
     deployment = Deployment(
         source=asked.source or "",
         checkout=Checkout(**asked.checkout.model_dump()) if asked.checkout else Checkout(),
@@ -154,6 +153,7 @@ async def _deploy(
         confirmed=asked.confirmed, by=author, barred=caller.barred,
         ancestors=msgspec.UNSET if asked.ancestors is None else tuple(asked.ancestors),
         is_whole=asked.whole or msgspec.UNSET, rates=rates or msgspec.UNSET,
+        skipped=skipped or msgspec.UNSET,
         patterns=(EVERYTHING,) if caller.is_admin else caller.patterns(Role.AUTHOR),
         is_admin=caller.is_admin and _may_configure(uploads, dry_run),
     )  # fmt: skip
@@ -193,8 +193,8 @@ def _with_both_remedies(refusal: str) -> str:
     """The ledger's text is released, and only fits if the other project's workflow is the same."""
     return refusal.replace(
         ": to move it, add --take-over",
-        ", and names are unique across projects. To keep both, rename this one. To replace the"
-        " other, add --take-over",
+        ", and names are unique across projects. To keep both, rename this one. To try it, use"
+        " `grampus run start FILE --trial`. To replace the other, add --take-over",
     )
 
 
@@ -204,14 +204,14 @@ def _may_configure(uploads: Uploads, dry_run: bool) -> bool:
     return dry_run or not operations or {"setPool", "addAlertRule", "removeAlertRule"} <= operations
 
 
-def _read(data: bytes) -> tuple[list[_Item], DeploymentOptions]:
+def _read(data: bytes) -> tuple[list[Item], DeploymentOptions]:
     """Reads a `DeploymentRequest`. Its definitions stay encoded, which limits the memory."""
     check_count(data)
     try:
         items = msgspec.json.decode(data, type=_Items).items
         fields = msgspec.json.decode(data, type=dict[str, Raw])
     except msgspec.ValidationError as error:
-        raise InvalidInput([convert_msgspec_error(error, _Item.__struct_fields__)]) from None
+        raise InvalidInput([convert_msgspec_error(error, Item.__struct_fields__)]) from None
     except (msgspec.DecodeError, RecursionError) as error:
         raise HttpProblem("malformed", f"the body is not valid JSON: {error}") from None
     if len(data) - len(fields.pop("items")) > JSON_LIMIT:

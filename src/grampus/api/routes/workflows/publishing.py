@@ -23,6 +23,7 @@ from grampus.api.definitions.dated_reads import check_dated_reads
 from grampus.api.definitions.file_changes import record_file_changes
 from grampus.api.definitions.followed_workflows import with_zones_together
 from grampus.api.definitions.old_names import check_renames
+from grampus.api.definitions.project_files import with_project
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import new_router, wait_until_current
 from grampus.api.problems import (
@@ -51,10 +52,12 @@ from grampus.api.schemas.workflows.workflows import (
     WorkflowBatchApplied,
     WorkflowBatchRequest,
 )
+from grampus.domain.definition.origin import SOURCE_NAME
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.workflow import Workflow
 from grampus.errors import MAX_PROBLEMS, InvalidInput, Overloaded, Problem
+from grampus.ledger.deployments.commands import ApplyFromProject
 from grampus.ledger.publishing.commands import Member, publish_commands
 from grampus.ledger.runs.commands import ApplyWorkflow2, Refusal
 from grampus.ledger.services.apply import MAX_REPLICAS
@@ -73,12 +76,17 @@ class Item(Struct, forbid_unknown_fields=True, gc=False):
     #: Decoded one at a time, which limits the memory of a large request.
     definition: Raw
     replicas: Annotated[int, Meta(ge=0, le=MAX_REPLICAS)] | None = None
+    file: Annotated[str, Meta(max_length=1024)] = ""
+
+
+class _BatchItem(Item, forbid_unknown_fields=True, gc=False):
+    project: Annotated[str, Meta(pattern=SOURCE_NAME)] | None = None
 
 
 class _Batch(Struct, forbid_unknown_fields=True):
     """`WorkflowBatchRequest`, as it is read."""
 
-    items: Annotated[list[Item], Meta(min_length=1, max_length=MAX_DEFINITIONS)]
+    items: Annotated[list[_BatchItem], Meta(min_length=1, max_length=MAX_DEFINITIONS)]
     dry_run: bool = False
 
 
@@ -136,8 +144,12 @@ async def _publish(uploads: Uploads, author: str, request: Request, data: bytes)
     workflows, members = await read_members(backend, uploads, batch.items, author, problems)
     if not (batch.dry_run or problems.found):
         await record_file_changes(backend, workflows.values())
+    located = {
+        at: await with_project(backend, member, batch.items[at].project, batch.items[at].file)
+        for at, member in members.items()
+    }
     # Even if the request is refused already, the ledger says what else is wrong.
-    answers = await _propose(backend, members, batch.dry_run or bool(problems.found))
+    answers = await _propose(backend, located, batch.dry_run or bool(problems.found))
     items = []
     for index, answer in answers.items():
         if isinstance(answer, str):
@@ -191,7 +203,7 @@ def _read_batch(data: bytes) -> _Batch:
     try:
         return msgspec.json.decode(data, type=_Batch)
     except msgspec.ValidationError as error:
-        fields = (*_Batch.__struct_fields__, *Item.__struct_fields__)
+        fields = (*_Batch.__struct_fields__, *_BatchItem.__struct_fields__)
         raise InvalidInput([convert_msgspec_error(error, fields)]) from None
     except (msgspec.DecodeError, RecursionError) as error:
         raise HttpProblem("malformed", f"the body is not valid JSON: {error}") from None
@@ -241,7 +253,7 @@ async def _member(
 
 
 async def _propose(
-    backend: Backend, members: Mapping[int, Member], dry_run: bool
+    backend: Backend, members: Mapping[int, Member | ApplyFromProject], dry_run: bool
 ) -> dict[int, tuple[int, bool] | str]:
     """Returns for each member its version and whether it is new, or why it is refused."""
     if not members:

@@ -11,6 +11,7 @@ from fastapi import Path, Query, Request, Response
 from grampus.api.definitions.admission import admit
 from grampus.api.definitions.bundle_files import BundleFiles
 from grampus.api.definitions.file_changes import record_file_changes
+from grampus.api.definitions.project_files import with_project
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import (
@@ -93,7 +94,8 @@ async def apply_workflow(
     command = ApplyWorkflow2(
         backend.clock.now(), workflow.name, required_apply_version(workflow), packed
     )
-    answer = await propose_newer(backend, command, partial(describe_new_features, workflow))
+    located = await with_project(backend, command, body.project, body.file)
+    answer = await propose_newer(backend, located, partial(describe_new_features, workflow))
     version, created = msgspec.convert(answer, tuple[int, bool])
     note = await remarks_on(backend, workflow, created, uploads.rights.visible, command.at)
     return WorkflowApplied(name=workflow.name, version=version, created=created, note=note)

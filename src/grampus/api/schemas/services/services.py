@@ -7,11 +7,12 @@ from typing import Any, Literal
 from pydantic import Field
 
 from grampus.api.schemas.base import Answer, Request, RunIdText, Time
+from grampus.api.schemas.workflows.workflows import ProjectFileRequest
 from grampus.domain.service import ReplicaState
 from grampus.domain.validation.service import MAX_REPLICAS
 
 
-class ServiceRequest(Request):
+class ServiceRequest(ProjectFileRequest):
     """Makes a definition the next version of its service, and updates its replicas to it."""
 
     definition: dict[str, Any] = Field(

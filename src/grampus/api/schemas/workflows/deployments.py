@@ -64,6 +64,12 @@ class DeploymentOptions(Request):
         description="The bundles hold a whole project, so old, unused versions that only changed"
         " files are deleted. Send it only if the source has `takes_ancestors`.",
     )
+    skipped: list[Annotated[str, Field(max_length=128)]] = Field(
+        [],
+        max_length=MAX_DEFINITIONS,
+        description="Members that aren't among the items, but aren't gone either, so their"
+        " schedules keep running. Send it only if the source `is_guarded`.",
+    )
 
 
 class DeploymentRequest(DeploymentOptions):
@@ -137,6 +143,10 @@ class SourceAnswer(Answer):
     commit: str = Field(description="The commit that is deployed; empty if it is not known.")
     members: list[SourceMember] = Field(description="Its workflows and services that you may see.")
     takes_ancestors: bool = Field(description="True if a deployment can have `ancestors`.")
+    is_guarded: bool = Field(
+        description="True if nothing outside the project can replace its members, and the schedules"
+        " of those that are gone get paused."
+    )
 
 
 class OriginRequest(Request):

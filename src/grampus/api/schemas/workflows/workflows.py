@@ -8,6 +8,7 @@ from pydantic import Field
 
 from grampus.api.schemas.base import Answer, PauseEnd, Request, Time
 from grampus.api.schemas.workflows.sources import OriginAnswer
+from grampus.domain.definition.origin import SOURCE_NAME
 from grampus.domain.workflow import ParamType
 from grampus.ledger.services.apply import MAX_REPLICAS
 
@@ -22,7 +23,17 @@ PARAMS = (
 )
 
 
-class WorkflowRequest(Request):
+class ProjectFileRequest(Request):
+    project: str | None = Field(
+        None,
+        pattern=SOURCE_NAME,
+        description="The project that declares it. What a project has deployed can only be replaced"
+        " from the same project and `file`. Send both only if the source `is_guarded`.",
+    )
+    file: str = Field("", max_length=1024, description="Its path in that project.")
+
+
+class WorkflowRequest(ProjectFileRequest):
     """Publishes a definition as the newest version of its workflow."""
 
     definition: dict[str, Any] = Field(
@@ -57,10 +68,14 @@ class DefinitionItem(Request):
     )
 
 
+class WorkflowBatchItem(DefinitionItem, ProjectFileRequest):
+    pass
+
+
 class WorkflowBatchRequest(Request):
     """Publishes several workflows and services: all of them, or none."""
 
-    items: list[DefinitionItem] = Field(
+    items: list[WorkflowBatchItem] = Field(
         min_length=1,
         max_length=MAX_DEFINITIONS,
         examples=[

@@ -1,0 +1,119 @@
+"""Pauses the schedules of workflows that have left their project, until they return.
+
+Rule: they are paused once, when they go, and only that pause ends when they return. So a deployment
+never undoes what a person has decided.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from msgspec import UNSET
+
+from grampus.domain.schedules.schedule_names import name_range
+from grampus.ledger.apply_versions import GUARD_VERSION
+from grampus.ledger.commands import Refusal
+from grampus.ledger.deployments.commands import Deployment, Published
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import DeleteWorkflow, PauseSchedule
+from grampus.ledger.runs.gone_rows import GONE, is_gone
+from grampus.ledger.subject import Handlers, Subject, after
+
+_PAUSES = """
+SELECT workflow, paused, paused_by FROM schedule
+WHERE workflow = ? OR (workflow > ? AND workflow < ?) ORDER BY workflow
+"""
+
+
+def list_gone(tx: RunTransaction, names: Collection[str]) -> list[str]:
+    return [name for name in sorted(names) if tx.version >= GUARD_VERSION and is_gone(tx.db, name)]
+
+
+def leave(
+    handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployment, names: Sequence[str]
+) -> bool:
+    """`names` are no longer declared. Returns True if any of them wasn't gone before."""
+    if tx.version < GUARD_VERSION or deployment.prune or not deployment.source:
+        return False
+    is_service = "SELECT 1 FROM service WHERE name = ?"
+    leaving = [
+        name
+        for name in names
+        if not (_is_skipped(deployment, name) or tx.db.one(is_service, (name,)))
+    ]
+    return any([_mark(handlers, tx, at, name) for name in leaving])
+
+
+def settle_members(
+    handlers: Handlers,
+    tx: RunTransaction,
+    at: int,
+    deployment: Deployment,
+    results: Sequence[Published | str],
+    gone: Collection[str] = (),
+) -> None:
+    """Ends the pauses of the members, except of those that a rollback leaves `gone`."""
+    if tx.version < GUARD_VERSION:
+        return
+    for member, result in zip(deployment.members, results, strict=True):
+        if isinstance(result, str):
+            continue
+        if member.name not in gone:
+            result.changes.extend(bring_back(handlers, tx, at, member.name))
+        elif _mark(handlers, tx, at, member.name):
+            result.changes.append("is gone from the project again, and its schedules are paused")
+
+
+def bring_back(handlers: Handlers, tx: RunTransaction, at: int, name: str) -> list[str]:
+    """Returns notes for the user. A renamed workflow may have inherited the pause."""
+    tx.db.execute("DELETE FROM gone_workflow WHERE workflow = ?", (name,))
+    paused = [each for each, _, by in tx.db.query(_PAUSES, name_range(name)) if by == GONE]
+    for schedule in paused:
+        handlers[PauseSchedule](tx, PauseSchedule(at, schedule, False, ""))
+    return [f"schedule {each} resumes, because it is declared again" for each in paused]
+
+
+def describe(tx: RunTransaction, deployment: Deployment, name: str) -> str:
+    """Says what becomes of the schedules of a workflow that is neither declared nor pruned."""
+    if tx.version < GUARD_VERSION:
+        return ""
+    if _is_skipped(deployment, name):
+        return "it is left as it is, because its file may only have been skipped"
+    states = {paused for _, paused, _ in tx.db.query(_PAUSES, name_range(name))}
+    if not states:
+        return ""
+    if all(states):
+        return "its schedule is paused while it is gone. To remove it, add --prune"
+    return "its schedule keeps running, because somebody has resumed it. To remove it, add --prune"
+
+
+def _is_skipped(deployment: Deployment, name: str) -> bool:
+    return deployment.skipped is not UNSET and name in deployment.skipped
+
+
+def _mark(handlers: Handlers, tx: RunTransaction, at: int, name: str) -> bool:
+    """Returns False if it was gone already."""
+    if not tx.db.query("INSERT OR IGNORE INTO gone_workflow VALUES (?) RETURNING 1", (name,)):
+        return False
+    for schedule, is_paused, _ in tx.db.query(_PAUSES, name_range(name)):
+        if not is_paused:
+            handlers[PauseSchedule](tx, PauseSchedule(at, schedule, True, GONE))
+    return True
+
+
+def take_over_pause(tx: RunTransaction, command: PauseSchedule, answer: object) -> None:
+    """Whoever pauses such a schedule again wants it paused after its return too."""
+    if command.paused:
+        sql = "UPDATE schedule SET paused_by = ? WHERE workflow = ? AND paused_by = ?"
+        tx.db.execute(sql, (command.by, command.workflow, GONE))
+
+
+def forget_gone(tx: RunTransaction, command: DeleteWorkflow, answer: object) -> None:
+    if not isinstance(answer, Refusal):
+        tx.db.execute("DELETE FROM gone_workflow WHERE workflow = ?", (command.name,))
+
+
+GONE_WORKFLOWS = Subject(
+    since=GUARD_VERSION,
+    wraps=[after(take_over_pause, PauseSchedule), after(forget_gone, DeleteWorkflow)],
+)
