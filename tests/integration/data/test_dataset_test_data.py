@@ -208,4 +208,4 @@ def test_what_local_wrote_is_outside_data_for_other_workflows_too(project, value
         with pytest.raises(InvalidInput, match="your local folder, not the dataset"):
             load(project / "report.py")
     else:
-        assert not load(project / "report.py")[0].notes
+        assert load(project / "report.py")

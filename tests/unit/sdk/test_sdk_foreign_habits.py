@@ -50,9 +50,10 @@ def test_a_timedelta_is_a_schedule(read):
     [("one(str(datetime.now()))", "", 8), ("one(day)", "day: date = date.today()", 7)],
 )
 @pytest.mark.parametrize("options", [DAILY, ""])
-def test_a_frozen_clock_gets_a_warning(read, body, params, line, options):
-    (note,) = read(body, options, params, "x: date" if params else "x").notes
-    assert (note.line, "every run gets the same value" in note.message) == (line, True)
+def test_a_frozen_clock_is_refused(read, body, params, line, options):
+    with pytest.raises(InvalidInput, match="every run gets the same value") as raised:
+        read(body, options, params, "x: date" if params else "x")
+    assert [each.line for each in raised.value.problems] == [line]
 
 
 CLOCKS = """

@@ -110,8 +110,8 @@ def test_clocks_are_found_in_constants_and_defaults(tmp_path: Path) -> None:
     path = write(tmp_path, "show(1)")
     path.write_text(path.read_text() + more)
     with imported(path) as module:
-        assert {note.line - FIRST_LINE for note in module.late.trace().notes} == {1, 3}
-        assert not module.flow.trace().notes
+        assert {each.line - FIRST_LINE for each in module.late.trace().problems} == {1, 3}
+        assert not module.flow.trace().problems
 
 
 @pytest.mark.parametrize(
