@@ -3,12 +3,15 @@
 import json
 import os
 import shutil
+import sys
+from pathlib import Path
 
 import pytest
 
 from grampus.worker.datasets.work_paths import WORK_PATH
 from tests.acceptance.storage.test_disk import disk  # noqa: F401
 from tests.support.fakes.tiny_images import make_podman
+from tests.support.processes import database_servers
 from tests.support.processes.node import Ground, until
 
 TOKEN = "tok-9c41e7a05b"
@@ -78,6 +81,29 @@ def ground(tmp_path):
     return Ground(tmp_path)
 
 
+@pytest.mark.skipif(bool(database_servers.missing("postgresql")), reason="needs PostgreSQL")
+def test_the_manuals_database_server_keeps_its_rows(ground):
+    page = (Path(__file__).parents[3] / "docs/data/datasets.md").read_text()
+    recipe = page.partition("# postgres.yaml\n")[2].partition("```")[0]
+    (ground.folder / "bin").mkdir()
+    for name in ("initdb", "pg_ctl", "psql"):  # PostgreSQL refuses to run as root.
+        program = f"unshare --map-user=1000 --map-group=1000 {database_servers.program(name)}"
+        ground.write(f"bin/{name}", f'#!/bin/sh\nexec {program} "$@"').chmod(0o755)
+    ground.env["PATH"] = f"{ground.folder}/bin:{os.environ['PATH']}"
+    recipe = recipe.replace("initdb", "initdb --no-sync -U shop").replace("psql", "psql -U shop")
+    ground.write("load.sql", LOAD)
+    careless = recipe.replace("trap ", ": ") + "    grace: 1s\n"
+    with ground.up(), ground.client(90) as client:
+        for text, rows in ((recipe, "(1 row)"), (careless, "(2 rows)"), (recipe, "(2 rows)")):
+            run = client.start(ground.write("postgres.yaml", text), wait=True)
+            assert rows in "".join(piece.text for piece in client.logs(run, "load")), run.reason
+            assert ("pg_ctl stop" in run.reason, run.warnings) == (text == careless, ())
+
+
+LOAD = "CREATE TABLE IF NOT EXISTS t (); INSERT INTO t DEFAULT VALUES; TABLE t"
+LISTEN = 'import socket; socket.create_server(("127.0.0.1", 0)).accept()'
+
+
 @pytest.mark.rotates("containment")
 @pytest.mark.parametrize("containment", ["pid-namespace", "subreaper"])
 def test_a_killed_writer_leaves_nothing_behind(ground, containment):
@@ -98,12 +124,18 @@ def test_a_killed_writer_leaves_nothing_behind(ground, containment):
     with ground.up(), ground.client(60) as client:
         task = {"shell": hasty, "writes": {"other": "data"}, "files": ["data2"], "grace": "1s"}
         deploy(ground, client, "hasty", {"it": task})
-        (warning,) = warnings_of(client, succeed(client, "hasty"))
-        assert warning.startswith("it: data/half may be incomplete")
-        task = {"shell": "sleep 600 | (cat; echo >data/late) &", "writes": {"other": "data"}}
-        deploy(ground, client, "hasty", {"it": {**task, "grace": "1s"}})
-        (warning,) = warnings_of(client, succeed(client, "hasty"))
-        assert warning.startswith("it: data/ may be incomplete")
+        assert "saved: data/half may be incomplete" in client.start("hasty", wait=True).reason
+        serve = f"{sys.executable} -c '{LISTEN}' &"
+        for command, named in (
+            ("sleep 600 | (cat; echo >data/late) &", "data/"),
+            (f"cd data; {serve}", "data"),
+        ):
+            task = {"shell": command, "writes": {"other": "data"}}
+            deploy(ground, client, "hasty", {"it": {**task, "grace": "1s"}})
+            assert f"saved: {named} may be incomplete" in client.start("hasty", wait=True).reason
+        proxy = {**task, "shell": f"test -z $(ls data) || exit 1; {serve} tail -f /dev/null &"}
+        deploy(ground, client, "hasty", {"it": {**proxy, "grace": "2s"}})
+        assert not warnings_of(client, succeed(client, "hasty"))
         task["shell"] = "(sleep 1; echo >data/late) &"
         check = {"shell": "test -f data/late", "reads": {"other": "data"}, "after": "it"}
         deploy(ground, client, "hasty", {"it": task, "check": check})

@@ -132,12 +132,12 @@ def test_only_authors_see_unlisted_files(tmp_path):
     ground = Ground(tmp_path)
     tasks = {"a": {"shell": "echo 1 > listed; echo 2 > other", "files": ["listed"]}}
     flow = ground.write("flow.yaml", json.dumps({"workflow": "flow", "tasks": tasks}))
-    with ground.up(), ground.client() as client:
+    with ground.up() as node, ground.client() as client:
         run = client.start(flow, wait=True)
         for name, role, pattern in (("ann", "author", "flow"), ("bob", "operator", "*")):
             client.users.add(name, role, pattern, login=False)
             token = client.tokens.create(name, user=name).token
-            with httpx.Client(base_url=ground.url) as web:
+            with httpx.Client(base_url=node.url) as web:
                 files, login = f"/api/v1/runs/{run.id}/tasks/a/files", f"Bearer {token}"
                 items = web.get(files, headers={"Authorization": login}).json()["items"]
                 read = web.get(f"{files}/other", headers={"Authorization": login})

@@ -26,6 +26,7 @@ from grampus.worker.core.journal_state import FolderRecord
 from grampus.worker.datasets import copies, copy_thread
 from grampus.worker.datasets.work_paths import WORK_PATH
 from grampus.worker.process.file_tree import mark_unmodified
+from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.blob_transfer import BlobTransfer
 from grampus.worker.staging.booked.process import CannotStartHere
 from grampus.worker.staging.checks.sharing import EVER, Since
@@ -120,7 +121,7 @@ class Machine:
         committer = committing.DatasetCommitter(
             self.lending, self.transfer, staged, self.transfer.send, lambda n, what: None
         )
-        read = await committer.finish(ResultRead(staged.n))
+        read = await committer.finish(ResultRead(staged.n), Ended(1, 0, "exit", 0, "", 0, 0, False))
         self.lending.release(staged)
         return read
 

@@ -35,7 +35,11 @@ from grampus.rpc.file_limits import close_files_except
 from grampus.rpc.wire.frames import FrameReader, frame
 from grampus.system.core_dumps import CORE_DUMPS, forbid_for_good
 from grampus.system.syscalls import SessionSpawner
-from grampus.worker.process.background_jobs import files_being_written, find_job
+from grampus.worker.process.background_jobs import (
+    files_being_written,
+    find_job,
+    find_unfinished_job,
+)
 from grampus.worker.process.channel import FRAME_LIMIT, receive_bytes
 from grampus.worker.process.containment import Containment, SharedMounts, enter_with_walls
 from grampus.worker.process.interruption import STOP_SIGNALS, Interruption
@@ -61,8 +65,8 @@ _MIN_KILL_INTERVAL_MS, _MAX_KILL_INTERVAL_MS = 5, 500
 #: How long other processes may outlive the main one. After `exec > >(tee log)`, a script ends
 #: before `tee` has passed on its last lines.
 _LINGER_MS = 500
-#: The same for a task that writes a dataset. It gets a warning for each job that has to be killed,
-#: so libraries' helpers need time to exit, even Spark's JVM.
+#: The same for a task that writes a dataset. It fails if one of its jobs has to be killed, so
+#: libraries' helpers need time to exit, even Spark's JVM.
 _WRITER_LINGER_MS = 10_000
 #: The limit of `Ended.unfinished`.
 _MAX_UNFINISHED = 16
@@ -572,7 +576,8 @@ class Shim:
         if (attempt.cause, attempt.exit) == ("exit", 0):
             files = files_being_written(os.getpid(), attempt.launch.cwd)
             attempt.unfinished = tuple(files[:_MAX_UNFINISHED])
-            attempt.killed_job = find_job(os.getpid())
+            if attempt.launch.writes_dataset:
+                attempt.killed_job = find_unfinished_job(os.getpid())
         attempt.next_stuck_at = now + STUCK_INTERVAL_MS
         self._kill(attempt, now)
 

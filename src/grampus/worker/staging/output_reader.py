@@ -224,8 +224,7 @@ class OutputReader:
             committer = DatasetCommitter(
                 self._datasets, self._transfer, staged, upload, self._set_waiting
             )
-            committer.note_killed(ended)
-            read = await committer.finish(read)
+            read = await committer.finish(read, ended)
         return read
 
     async def _upload_all(self, staged: StagedAttempt, hashes: Collection[str]) -> bool:

@@ -74,9 +74,10 @@ class DatasetCommitter:
         self._stored: set[str] = set()
         self._partitioned: list[PartitionedChange] = []
 
-    async def finish(self, read: ResultRead) -> ResultRead:
+    async def finish(self, read: ResultRead, ended: Ended) -> ResultRead:
         """Returns a success with its changes, or turns it into a failure."""
         try:
+            self._check_killed(ended)
             changes = await self._commit_all()
         except TaskFailure as failure:
             return read.as_failure(self._mask(str(failure)), failure.names)
@@ -87,9 +88,8 @@ class DatasetCommitter:
             read, datasets=changes, partitioned=tuple(self._partitioned), warnings=warnings
         )
 
-    def note_killed(self, ended: Ended) -> None:
-        """Warns about a writer's background processes. It is no failure, because a database
-        server recovers from being killed. Call it before `finish`."""
+    def _check_killed(self, ended: Ended) -> None:
+        """Raises TaskFailure if a writer's background process was killed before it had finished."""
         loans = (copy.record.loan for copy in self._state.copies.values())
         written = [loan for loan in loans if loan is not None and loan.writes]
         folders, paths = (
@@ -103,11 +103,14 @@ class DatasetCommitter:
             what = f"({ended.killed_job}) was killed"
         else:
             return
-        self._warnings.append(
-            f"{name_files(names, self._mask)} may be incomplete in the dataset, because a"
-            f" background process {what} when the task ended. Wait for that process"
-            " (in a shell, with `wait`). If it is a server, stop it first"
+        text = (
+            f"{name_files(names, self._mask)} may be incomplete, because a background process"
+            f" {what} when the task ended. Wait for that process (in a shell, with `wait`). If it"
+            " is a server, stop it first, as in: trap 'pg_ctl stop' EXIT"
         )
+        if (record := self._staged.folder_record) is not None and record.is_guarded:
+            raise TaskFailure(f"nothing was saved: {text}", (OUTPUT_NOT_KEPT,))
+        self._warnings.append(text)
 
     async def _commit_all(self) -> tuple[Change, ...]:
         record = self._staged.folder_record
