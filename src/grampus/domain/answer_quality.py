@@ -25,6 +25,8 @@ OUTPUT_LINES = {
 }
 #: In the answer to a request that names a version of the model.
 PINNED_LINE = b"Grampus-Pinned: yes\r\n"
+#: A header of a replayed request. If the model fails on it, the log doesn't quote the error.
+UNLOGGED = "omit-error-text"
 #: A parameter in a replica's example: its callers would be refused for an unknown input.
 STRICT_CALLERS = "strict_callers"
 #: This one says that /invocations has returned plain values, which a second output would wrap.

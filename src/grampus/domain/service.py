@@ -36,6 +36,8 @@ WORKBENCH = "grampus.workbench"
 OPENED_PORT = "_port-"
 #: States of a preflight: the version is being tried, or a user has finished its rollout by hand.
 PENDING, WAIVED = "pending", "waived"
+#: The action that ends a preflight in which no caller's request could be replayed.
+ADMIT_UNTRIED = "admit-untried"
 #: The change of a service that has a preflight's findings, and what stands between them.
 CHECKED, FINDINGS_SEPARATOR = "checked", "; "
 #: Begins the name of the metric with a version's score on its holdout.
@@ -50,6 +52,11 @@ def holdout_workflow(model: str) -> str:
 def finish_command(name: str) -> str:
     """Returns the command that overrides a rejection, if that rejection's reason names it."""
     return f"`grampus service rollout {name} finish`"
+
+
+def retry_advice(name: str) -> str:
+    """Ends the reason for rolling back a version that had a standby."""
+    return f"To serve it anyway, run `grampus service rollout {name} retry`, and then `finish`"
 
 
 def confirmation_advice(name: str) -> str:

@@ -34,10 +34,12 @@ from grampus.gateway.messages import (
     CodeUsed,
     Endpoints,
     FromGateway,
+    GetRecent,
     Listening,
     OpenPage,
     PageRefused,
     Ports,
+    Recent,
     Renewed,
     Start,
     Stop,
@@ -176,6 +178,8 @@ class GatewayProcess(asyncio.Protocol):
                     self._router.tokens.on_answer(token, holder)
                 case PageRefused(name, reason) if isinstance(self._router, GatewayRouter):
                     self._router.pages.on_refusal(name, reason)
+                case GetRecent(id, service) if isinstance(self._router, GatewayRouter):
+                    self._send(Recent(id, encode(self._router.endpoints.recent_requests(service))))
                 case CodeUsed(id, refusal) if id in self._codes:
                     self._codes.pop(id).set_result(refusal)
 
@@ -240,7 +244,7 @@ class GatewayProcess(asyncio.Protocol):
         try:
             while True:
                 await asyncio.sleep(min(limit, 1))
-                if proxy.unused_for() >= limit and (self._is_table_empty or start.is_extra):
+                if proxy.unused_for() >= limit and (start.is_extra or self._is_needless()):
                     break
         finally:
             # Nothing is awaited between the last check and this, so no client has come in. The
@@ -248,6 +252,14 @@ class GatewayProcess(asyncio.Protocol):
             server.close()
         self._send(Unused())
         self._end()
+
+    def _is_needless(self) -> bool:
+        """The next version of a service that sleeps needs its recent requests too."""
+        router = self._router
+        if isinstance(router, GatewayRouter):
+            if any(map(router.endpoints.recent_requests, router.meters)):
+                return False
+        return self._is_table_empty
 
     async def stop(self) -> None:
         for task in self._running:

@@ -22,7 +22,7 @@ from grampus.ledger.services.queries.views import EndpointView, ScaledService, W
 #: user with many groups and grants some KiB.
 MAX_FRAME_BYTES = 128 << 20
 #: Increase it when a process of an earlier build must not be taken over.
-MESSAGES_NUMBER = 8
+MESSAGES_NUMBER = 9
 
 
 class Certificate(Struct, frozen=True):
@@ -145,6 +145,21 @@ class PageRefused(Struct, frozen=True, tag="page-refused"):
     reason: str
 
 
+class GetRecent(Struct, frozen=True, tag="get-recent"):
+    """Asks a gateway for the recent requests to a service."""
+
+    id: int
+    service: str
+
+
+class Recent(Struct, frozen=True, tag="recent"):
+    """The answer to the `GetRecent` with the same id."""
+
+    id: int
+    #: A list of `Record`s, encoded.
+    records: bytes
+
+
 class Listening(Struct, frozen=True, tag="listening"):
     """Tells the parent that the process accepts connections."""
 
@@ -184,8 +199,9 @@ ToGateway = (
     | CodeUsed
     | TokenChecked
     | PageRefused
+    | GetRecent
     | Stop
 )
-FromGateway = Listening | Unused | UseCode | CheckToken | OpenPage | Counted
+FromGateway = Listening | Unused | UseCode | CheckToken | OpenPage | Counted | Recent
 
 encode = msgspec.msgpack.Encoder().encode

@@ -30,7 +30,7 @@ from grampus.ledger.services.queries.views import (
     ScaledService,
     Wanted,
 )
-from grampus.protocol import Traffic
+from grampus.protocol import GetRecentRequests, RecentRequests, Traffic
 
 if TYPE_CHECKING:
     from grampus.gateway.core.visitors.site import Site
@@ -150,6 +150,10 @@ class ServerGateway:
             raise ServerUnreachable(f"this server's gateway can't be reached: {why}")
         authority = TlsFolder(self._config.data).authority_certificate() if self.tls else None
         return await call_gateway(self._config.listen.host, self.status().port, authority, call)
+
+    async def read_recent(self, message: GetRecentRequests) -> RecentRequests:
+        feed = self._feed
+        return RecentRequests(b"" if feed is None else await feed.read_recent(message.service))
 
     def set_callers(self, workers: frozenset[str]) -> None:
         """Names the workers whose relays this machine can't dial."""

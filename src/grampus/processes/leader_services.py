@@ -105,6 +105,7 @@ from grampus.server.diagnostics.collector import Collector
 from grampus.server.maintenance.orphaned_interpreters import OrphanedInterpreters
 from grampus.server.maintenance.released_blobs import ReleasedBlobs
 from grampus.server.preflight.driver import PreflightDriver
+from grampus.server.preflight.recent import gather_recent
 from grampus.server.records.keeper import RecordKeeper
 from grampus.server.records.model_inputs import ModelInputs
 from grampus.server.task_logs.async_store import AsyncLogStore
@@ -168,6 +169,7 @@ class LeaderServices:
         )
         self._gateway.list_retiring = partial(connections.run_readers.query, list_retiring)
         replica.subscribe(_contained("waking the gateway", self._gateway.on_commit))
+        self.read_recent = self._gateway.read_recent
         self._traffic_counts = TrafficCounts()
         self._replica = replica
         self._connections = connections
@@ -323,6 +325,7 @@ class LeaderServices:
                 PreflightDriver(
                     self.proposer, connections.run_readers, self.clock, lambda: self._all_blobs,
                     lambda: self._token.endpoint_key, self._gateway.ask,
+                    partial(gather_recent, self.read_recent, self._peers),
                 ),
                 ScalingDriver(
                     self.proposer, connections.run_readers, self.clock, self._traffic_counts.scaler,

@@ -346,7 +346,7 @@ class ClusterNode:
             ),
             KeyHandler(self._keys, MemberDirectory(replica)),
             services.log_copies, services.advice_on_kept, services.listeners,
-            diagnose=services.diagnostics.answer,
+            diagnose=services.diagnostics.answer, read_recent=services.read_recent,
             passages=self._passages if identity.encrypted else None,
             callbacks=self._callbacks if identity.encrypted else None,
         )  # fmt: skip

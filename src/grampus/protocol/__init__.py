@@ -105,7 +105,9 @@ from grampus.protocol.session import (
     Registered,
 )
 from grampus.protocol.traffic import (
+    GetRecentRequests,
     GetTraffic,
+    RecentRequests,
     ServiceTraffic,
     Traffic,
     TrafficCounted,
@@ -182,6 +184,7 @@ __all__ = [
     "GetExplanation",
     "GetLedger",
     "GetListeners",
+    "GetRecentRequests",
     "GetStanding",
     "GetToken",
     "GetTraffic",
@@ -235,6 +238,7 @@ __all__ = [
     "ReadIndexed",
     "ReadLog",
     "ReadLogCopy",
+    "RecentRequests",
     "RedirectToLeader",
     "Register",
     "Registered",
@@ -355,6 +359,8 @@ Message = (
     | KeysResponse
     | Traffic
     | TrafficCounted
+    | GetRecentRequests
+    | RecentRequests
     | GetTraffic
     | ServiceTraffic
     | GetListeners

@@ -95,6 +95,18 @@ class TrafficCounted(Struct, frozen=True, array_like=True, tag="traffic-counted"
     """The answer to a Traffic."""
 
 
+class GetRecentRequests(Struct, frozen=True, array_like=True, tag="ask-recent-requests"):
+    """Asks a server for the requests that its gateway keeps for a preflight. It is sent from apply
+    version 15 on. Answered by RecentRequests."""
+
+    service: str
+
+
+class RecentRequests(Struct, frozen=True, array_like=True, tag="recent-requests"):
+    #: A list of `datasets.records.segments.Record`, encoded; b"" if no gateway runs.
+    records: bytes
+
+
 class GetTraffic(Struct, frozen=True, array_like=True, tag="ask-traffic"):
     """Requests the numbers of requests to a service and their outcomes. Answered by
     ServiceTraffic."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.events import EndpointChanged, ServiceChanged
@@ -17,6 +18,8 @@ from grampus.scheduler.wake_signal import WakeSignal
 
 #: Time between two decisions, in seconds. An update waits for each of its replicas.
 INTERVAL_S = 0.1
+#: The same while only standbys are left, which can stay for hours.
+STANDBY_INTERVAL_S = 2.0
 
 
 class RetiringDriver:
@@ -58,7 +61,9 @@ class RetiringDriver:
                 ]
                 # After a refusal, the next read shows what has changed.
                 await propose_or_refuse(self._proposer, commands, INTERVAL_S)
-            if retiring:
+            if any(not each.is_standby for each in retiring):
                 await asyncio.sleep(INTERVAL_S)
-            else:
-                await self._changed.wait()
+                continue
+            with suppress(TimeoutError):
+                async with asyncio.timeout(STANDBY_INTERVAL_S if retiring else None):
+                    await self._changed.wait()

@@ -26,7 +26,7 @@ from grampus.serving.tensors import as_output
 from grampus.serving.waiting import MAX_WAITING, Query, Result, WaitingQueries
 from grampus.tasks.failure import one_line
 from grampus.tasks.models.tensors import Array
-from grampus.tasks.tracebacks.user_traceback import user_traceback
+from grampus.tasks.tracebacks.user_traceback import traceback_without_text, user_traceback
 
 log = logging.getLogger("grampus.serving")
 
@@ -292,7 +292,7 @@ class Computation:
             counts.requests += 1
             if isinstance(result, Exception) and not isinstance(result, Refusal):
                 counts.failed += 1
-                self._log(result)
+                self._log(result, batch[0].is_private)
             batch[0].on_result(result)
         elif isinstance(result, Exception):
             # Each request is computed alone, so that one bad request does not make the others fail.
@@ -312,12 +312,13 @@ class Computation:
             self.is_busy = False
             self._was_alone, self._finished = len(batch) == 1, time.monotonic()
 
-    def _log(self, error: Exception) -> None:
+    def _log(self, error: Exception, is_private: bool) -> None:
         now = self._loop.time()
         if now - self._shown_since > 60:
             self._shown_since, self._shown = now, 0
         self._shown += 1
         if self._shown <= _SHOWN_FAILURES:
-            log.error("the model has failed:\n%s", user_traceback(error))
+            describe = traceback_without_text if is_private else user_traceback
+            log.error("the model has failed:\n%s", describe(error))
         elif self._shown == _SHOWN_FAILURES + 1:
             log.error("the model keeps failing; no more tracebacks for a minute")

@@ -21,6 +21,7 @@ from grampus.domain.answer_quality import (
     PINNED_LINE,
     PLAIN_CALLERS,
     STRICT_CALLERS,
+    UNLOGGED,
 )
 from grampus.domain.base_urls import find_misdirected, is_from_openai
 from grampus.domain.model import Signature, Tensor
@@ -64,6 +65,7 @@ _NO_SIGNATURE = (
     "; it has no input signature: once it is added with an example of its inputs (grampus model"
     " add --example FILE), wrong ones are refused with 400"
 )
+_UNLOGGED = UNLOGGED.encode()
 _HANGING = b"the model still computes, but no client waits for the result any more"
 #: The paths that only some Hugging Face models have.
 _KINDS = {
@@ -323,6 +325,7 @@ class Routes:
     def _enqueue(self, request: Request, query: Query) -> None:
         limit = request.headers.get(b"grampus-deadline")
         query.due = None if limit is None else request.arrived + _integer(limit) / 1000
+        query.is_private = _UNLOGGED in request.headers
         # The inputs are copies, so the body is released while the request waits.
         query.size, request.body = len(request.body), b""
         self._computation.submit(query)

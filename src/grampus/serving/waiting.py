@@ -23,7 +23,8 @@ class Query:
     """One request that waits for the model."""
 
     __slots__ = (
-        "compute", "due", "inputs", "is_alone", "is_wanted", "kind", "on_result", "rows", "size",
+        "compute", "due", "inputs", "is_alone", "is_private", "is_wanted", "kind", "on_result",
+        "rows", "size",
     )  # fmt: skip
 
     def __init__(
@@ -51,6 +52,8 @@ class Query:
         self.size = size
         #: True if the request has to be computed alone, for example because a batch with it failed.
         self.is_alone = kind is None
+        #: True if the log must not quote its error, which can have its values.
+        self.is_private = False
 
     def is_late(self, now: float) -> bool:
         """Returns True if no client waits for the result any more. `now` is in s of the event

@@ -19,6 +19,8 @@ def predict({name}):
     return {name} * float("{factor}")
 """
 UPDATE = "{steps: [50, 100], each: 1s, least: 5, gates: {workflow: evaluate}}"
+#: Gateways keep no request with a query, so only the steps can judge these.
+UNREPLAYED = "invocations?from=test"
 FILES = """
 service: price
 model: price@prod
@@ -54,7 +56,7 @@ def test_only_a_good_version_goes_live(tmp_path, monkeypatch):
 
         def has_ended():
             for _ in range(5):
-                response = http.post("invocations", json={"inputs": {"size": [10.0]}})
+                response = http.post(UNREPLAYED, json={"inputs": {"size": [10.0]}})
                 assert response.is_success, f"{response.text} {service.info().note}"
                 assert response.json()["predictions"][0] in prices
             time.sleep(0.3)
@@ -84,14 +86,14 @@ def test_only_a_good_version_goes_live(tmp_path, monkeypatch):
         assert service.info().live_model == "price@5"
 
         def is_tried_again():
-            http.post("invocations", json={"inputs": {"size": [10.0]}})
+            http.post(UNREPLAYED, json={"inputs": {"size": [10.0]}})
             time.sleep(0.1)
             return service.info().live_model == "price@5"
 
         add(most=6, factor=3)  # Nobody calls during its steps.
         until(lambda: service.info().live_model == "price@6")
         until(is_tried_again)
-        until(lambda: http.post("invocations", json={"inputs": {"size": [10.0]}}).is_success)
+        until(lambda: http.post(UNREPLAYED, json={"inputs": {"size": [10.0]}}).is_success)
         assert "requests that the live version handles" in outcome([30])
         client.models.alias("price", "prod", 5)
 

@@ -5,11 +5,15 @@ from __future__ import annotations
 import asyncio
 import json
 import time
+from functools import partial
+from unittest.mock import Mock
 
 import pytest
 
+from grampus.domain.datasets.records import MAX_BODY_BYTES
 from grampus.gateway.connections import exchange
 from grampus.gateway.core import silence
+from grampus.gateway.core.recent_requests import MAX_ALL_BYTES, RecentRequests, room_for_each
 from tests.support.looped import gateway_looped as looped
 from tests.support.processes.gateway_ground import (
     Ground,
@@ -412,3 +416,65 @@ async def test_the_gateway_adds_up_the_batches_that_replicas_report() -> None:
             assert got.body == b"{}"
         (counts,) = ground.router.endpoints.counts()
         assert (counts.requests, counts.batches, counts.batched) == (6, 6, 14)
+
+
+@looped
+async def test_a_standby_only_gets_what_the_new_version_fails_on() -> None:
+    async def fail_some(got: Received, _: object, writer: asyncio.StreamWriter) -> None:
+        await asyncio.sleep(0.01)
+        writer.write(answer(b"new", *["Grampus-Output: non-finite"] * (got.body == b"bad")))
+
+    async with gateway() as ground:
+        await ground.add(old := Service("delay"), new := Service("next", fail_some))
+        both = {"workflow": "delay", "repeat": True, "concurrency": 1}
+        ground.router.replace([
+            old.view(**both, model=1, is_standby=True),
+            new.view(**both, model=2, version=2, share=100, compares_answers=True),
+        ])  # fmt: skip
+        asked = (ground.ask(f"POST {MODEL}", b"good") for _ in range(6))
+        assert {each.body for each in await asyncio.gather(*asked)} == {b"new"}
+        assert (await ground.ask(f"POST {MODEL}", b"bad")).body.startswith(b"delay POST")
+        assert ground.router.endpoints.models == [("delay", 2)]
+
+
+@looped
+async def test_the_gateway_keeps_the_last_requests_that_can_be_replayed() -> None:
+    async with gateway() as ground:
+        await ground.add(model := Service("delay"), bad := Service("next", says("400 No")))
+        view = partial(model.view, model=1, repeat=True, is_replayed=True)
+
+        def kept() -> list[bytes | None]:
+            return [each.request for each in ground.router.endpoints.recent_requests("delay")]
+
+        ground.router.replace([view()])
+        for head, body in [
+            (f"POST {MODEL}", b"a"),
+            (f"POST {MODEL}", b"b"),
+            (f"POST {MODEL}", b"a"),
+            (f"PUT {MODEL}", b"put"),
+            (f"POST {MODEL}\nGrampus-Revision: 1", b"replayed"),
+            (f"POST {MODEL.replace('infer', 'infer?key=1')}", b"query"),
+            (f"POST {MODEL}", bytes(MAX_BODY_BYTES + 1)),
+        ]:
+            assert (await ground.ask(head, body)).status == 200
+        ground.router.replace([bad.view(workflow="delay", model=1, repeat=True, is_replayed=True)])
+        await ground.ask(f"POST {MODEL}", b"refused")
+        ground.router.replace([], {"delay": 0})
+        assert kept() == [b"b", b"a"]
+        for views in ([], [view(is_replayed=False)], [view(token_number=99)]):
+            ground.router.replace([view()])
+            await ground.ask(f"POST {MODEL}", b"a")
+            ground.router.replace(views)
+            assert kept() == []
+
+
+def test_recent_requests_have_limits() -> None:
+    request = Mock(method=b"POST", target=b"/p", headers=Mock(is_trial=False))
+    recent = RecentRequests(1000)
+    for number in range(150):
+        recent.add(7, request, b"%03d" % number, 0)
+    assert [each.request for each in recent.read()] == [b"%03d" % n for n in range(50, 150)]
+    assert recent.next_at == 8
+    recent.add(7, request, bytes(993), 0)
+    assert len(recent.read()) == 2
+    assert room_for_each(1000) * 1000 <= MAX_ALL_BYTES

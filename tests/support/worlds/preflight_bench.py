@@ -75,7 +75,9 @@ def record_traffic(live, rows, batch):
         yield Record(at, 1, b"r%d" % at, "m@1", 1, 200, b"/invocations", request, response)
 
 
-def run_preflight(live, new, rows, *, records=True, batch=1, is_awake=True, **settings):
+def run_preflight(
+    live, new, rows, *, records=True, batch=1, is_awake=True, choose=choose_requests, **settings
+):
     """Returns the report for a service whose callers have sent these rows."""
     blobs = {}
 
@@ -89,5 +91,5 @@ def run_preflight(live, new, rows, *, records=True, batch=1, is_awake=True, **se
     before = Revision(1, "m@1", live.store(blobs), 0 if is_awake else None)
     after = Revision(2, "m@2", new.store(blobs), 0)
     preflight = Preflight("web", before, after, 0, 0, 0, True, **settings)
-    recorded = choose_requests("web", record_traffic(live, rows, batch) if records else ())
+    recorded = choose("web", record_traffic(live, rows, batch) if records else ())
     return asyncio.run(Replay(preflight, Calls("web", "", ask, read_blob)).run(recorded))

@@ -152,7 +152,7 @@ class ServiceBook:
     def step(self) -> bool:
         """Does one thing that is due. Returns False if there is none."""
         for each in list_retiring(self.queries):
-            if not each.is_surplus and each.run not in self.busy:
+            if not (each.is_surplus or each.is_standby) and each.run not in self.busy:
                 self.do(RetireReplica(self.at, each.service, each.run, each.since))
                 return True
         for run in list(self.killed):

@@ -10,6 +10,7 @@ np = pytest.importorskip("numpy")
 from grampus.server.preflight import replay  # noqa: E402
 from grampus.server.preflight.comparison.outputs import Pair, read_answer  # noqa: E402
 from grampus.server.preflight.comparison.summary import compare  # noqa: E402
+from grampus.server.preflight.recorded import choose_recent  # noqa: E402
 from tests.support.worlds.preflight_bench import Version, run_preflight  # noqa: E402
 
 pytestmark = pytest.mark.serving
@@ -309,3 +310,32 @@ def test_chats_and_files_are_shown_but_do_not_count(form):
     found = compare(list(map(Pair, answers[:20], answers[20:])))
     assert [each.weight for each in found.findings] == [0]
     assert (found.differing_requests, len(found.examples)) == (0, 20)
+
+
+@pytest.mark.parametrize("rows", [1, 2, 3, 4, 8])
+@pytest.mark.parametrize("factor", [60, 1 / 60, float("nan"), 1.01])
+def test_a_few_recent_requests_show_a_version_that_is_very_far_off(rows, factor):
+    versions = Version(price), Version(lambda x: price(x) * factor)
+    verdict = run_preflight(*versions, FEW[:rows], choose=choose_recent).verdict
+    assert verdict.has_passed == (factor == 1.01)
+    assert verdict.has_passed or "rollout web finish" in verdict.reason
+
+
+def test_three_rows_that_are_all_very_far_hold_a_version_back():
+    versions = Version(price), Version(lambda x: price(x) * 5)
+    assert "very far" in run_preflight(*versions, FEW[:3], choose=choose_recent).verdict.reason
+
+
+def test_a_small_probability_may_change_its_scale():
+    versions = (Version(lambda x, by=by: price(x) * by) for by in (1e-7, 1e-5))
+    assert run_preflight(*versions, FEW[:2], choose=choose_recent).verdict.has_passed
+
+
+def test_nothing_of_a_recent_request_is_shown():
+    def by_customer(factor):
+        return Version(lambda x: [{f"customer-{x[0, 0]}": factor * price(x)[0]}])
+
+    report = run_preflight(by_customer(1), by_customer(60), FEW[:1], choose=choose_recent)
+    assert "1 of 1 recent requests" in report.findings
+    assert ("customer" in str(report), report.verdict.has_passed) == (False, False)
+    assert report.examples == ()

@@ -16,6 +16,7 @@ from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
 from grampus.ledger.services.commands import StopService
 from grampus.ledger.services.queries.findings import read_findings
 from grampus.ledger.services.queries.preflights import list_needless_gates, list_preflights
+from grampus.ledger.versions import OLDEST_APPLIED
 from grampus.server.preflight import calls, driver
 from grampus.server.preflight.recorded import choose_requests
 from tests.support.looped import looped
@@ -38,6 +39,7 @@ class Leader:
     """Plays all parts that the driver uses. The live version repeats its last answer."""
 
     description = ServiceReply(200, b'{"inputs": [{"data": [0]}]}')
+    recent = ()
 
     def __init__(self, live=(GOOD,), following=GOOD, example="", gate=None, **settings):
         self.book, self.live, self.following = Book(gate=gate, **settings), list(live), following
@@ -49,7 +51,9 @@ class Leader:
 
     @asynccontextmanager
     async def leading(self):
-        preflights = driver.PreflightDriver(self, self, self, lambda: self, bytes, self.ask)
+        preflights = driver.PreflightDriver(
+            self, self, self, lambda: self, bytes, self.ask, self.read_recent
+        )
         running = asyncio.create_task(preflights.run(1))
         yield
         preflights.stop()
@@ -65,6 +69,9 @@ class Leader:
         if call.credentials["Grampus-Revision"] != "1":
             return self.following
         return self.live.pop(0) if self.live[1:] else self.live[0]
+
+    async def read_recent(self, preflight):
+        return list(self.recent)
 
     def now(self):
         return self.book.at
@@ -229,3 +236,16 @@ async def test_a_replica_that_restarts_after_each_try_is_not_tried_forever(
     async with leader.leading():
         await until(lambda: not list_preflights(leader.book.queries))
     assert ("it couldn't be tried" in (leader.book.service().rejected or "")) == is_rejected
+
+
+@pytest.mark.parametrize(
+    ("recent", "version", "has_standby"), [(0, 0, True), (2, 0, False), (0, OLDEST_APPLIED, False)]
+)
+@looped
+async def test_only_a_version_without_recent_requests_gets_a_standby(recent, version, has_standby):
+    leader = Leader([ONE], TWO, version=version)
+    leader.recent = [Record(0, 1, b"", "", 0, 200, b"/p", b"%d" % n, None) for n in range(recent)]
+    async with leader.leading():
+        await until(lambda: not list_preflights(leader.book.queries))
+    leader.book.settle()
+    assert (leader.book.service().live, bool(leader.book.service().probation)) == (2, has_standby)

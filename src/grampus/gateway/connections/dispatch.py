@@ -52,8 +52,8 @@ class Dispatch(Accounting):
     __slots__ = (
         "_awaits_body", "_body", "_deadline", "_entry", "_failures", "_is_body_long",
         "_is_continued", "_is_for_next", "_is_over", "_may_repeat", "_on_done", "_place", "_plan",
-        "_sends", "_sent_at", "_timer", "_waits_until", "closes_client", "connection", "has_begun",
-        "is_received", "may_be_sent_back",
+        "_replayable", "_sends", "_sent_at", "_timer", "_waits_until", "closes_client",
+        "connection", "has_begun", "is_received", "may_be_sent_back",
     )  # fmt: skip
 
     def __init__(
@@ -74,6 +74,8 @@ class Dispatch(Accounting):
         self._plan: Plan[EndpointConnection] | None = None
         #: None if the request can no longer be sent again.
         self._body: KeptBody | None = NO_BODY if self.is_received else KeptBody()
+        #: The body, if it is going to be kept among the recent requests.
+        self._replayable: KeptBody | None = None
         self._sends = 0
         self._sent_at = 0.0
         self._may_repeat = False

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from grampus.domain.datasets.records import MAX_BODY_BYTES
 from grampus.gateway.connections.accounting import LEFT, LOST
 from grampus.gateway.connections.dispatch import PROBE_AFTER_S, Dispatch
 from grampus.gateway.connections.kept_body import (
@@ -105,6 +106,9 @@ class Exchange(Dispatch):
         replica.heard = now
         self._status = status
         self.has_begun = True
+        if now >= replica.recent.next_at and status == 200 and self.is_received:
+            is_short = self._body is not None and self._body.size <= MAX_BODY_BYTES
+            self._replayable = self._body if is_short else None
         self._forget_body()
         if not self.is_received:
             # The rest of the body would have to be read before the next request.
@@ -133,6 +137,9 @@ class Exchange(Dispatch):
         connection = self.connection
         if connection is not None:
             self._count_answer(self._status, connection.replica.view)
+            if self._replayable is not None:
+                now, body = self.now(), self._replayable.encode(False, False)
+                connection.replica.recent.add(now, self.request, body, now - self._sent_at)
             connection.replica.open -= 1
             if self.client.is_full:
                 connection.transport.resume_reading()

@@ -16,7 +16,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import count
 from typing import Generic, TypeVar
 
+from grampus.datasets.records.segments import Record
 from grampus.domain.service import NO_VERSION
+from grampus.gateway.core.recent_requests import NOT_KEPT, RecentRequests, room_for_each
 from grampus.gateway.core.request_queue import RequestQueue
 from grampus.gateway.core.request_target import INTERPRETER, Place
 from grampus.gateway.core.silence import LeavingLimit
@@ -42,7 +44,8 @@ class Replica(Generic[Connection]):
     __slots__ = (
         "added", "avoided_until", "busy_until", "connecting", "has_announced", "heard", "idle",
         "is_cut_off", "is_gone", "is_model_server", "is_next", "is_silent", "leaving_limit",
-        "limit", "needs_watch", "open", "queue", "taken", "tally", "tunnels", "used", "view",
+        "limit", "needs_watch", "open", "queue", "recent", "taken", "tally", "tunnels", "used",
+        "view",
     )  # fmt: skip
 
     def __init__(self, view: EndpointView) -> None:
@@ -68,6 +71,8 @@ class Replica(Generic[Connection]):
         self.busy_until = 0.0
         #: Where the requests of its service wait. All replicas of a service share it.
         self.queue = RequestQueue(view.workflow)
+        #: All replicas of a service share these too.
+        self.recent = NOT_KEPT
         #: Number of requests that wait for a connection to it.
         self.connecting = 0
         #: When the last request was sent, and when the last answer began, in s.
@@ -132,6 +137,8 @@ class Group(Generic[Connection]):
         shares = [each.view.share for each in replicas if each.view.share is not None]
         #: Percentage of requests for the next version; None if all replicas are equal.
         self._share = shares[0] if 0 < len(shares) < len(replicas) and shares[0] < 100 else None
+        if shares and any(each.view.is_standby for each in replicas):
+            self._share = 100
         self._turns = turns or count()
         #: Replicas in order of rank for each login, as a cache. A changed table makes new groups.
         self._orders: dict[str, Sequence[Replica[Connection]]] = {}
@@ -176,7 +183,9 @@ class Group(Generic[Connection]):
         usable = [each for each in self.replicas if each not in avoided]
         usable = [each for each in usable if not each.is_doubtful(now)] or usable
         has_share = self._share is not None
-        if has_share and not is_for_next:
+        if self._share == 100:  # A standby only gets what the others have failed on.
+            usable = [each for each in usable if each.is_next] or usable
+        elif has_share and not is_for_next:
             usable = [each for each in usable if not each.is_next] or usable
         return min(
             (each for each in usable if each.has_room()),
@@ -219,6 +228,8 @@ class EndpointTable(Generic[Connection]):
         self._tallies: dict[tuple[str, int], Tally] = {}
         self._turns = count()
         self.queues: dict[str, RequestQueue] = {}
+        #: By service and the number of its token, which no later service of that name has.
+        self._recent: dict[tuple[str, int], RecentRequests] = {}
         #: Replicas that have left the table, until their requests have ended.
         self._gone: list[Replica[Connection]] = []
 
@@ -250,7 +261,7 @@ class EndpointTable(Generic[Connection]):
                     held.setdefault((view.workflow, view.model), []).append(replica)
                 continue
             groups.setdefault((view.workflow, None), []).append(replica)
-            if view.model:
+            if view.model and not view.is_standby:
                 groups.setdefault((view.workflow, view.model), []).append(replica)
         self._groups = {name: Group(found, self._turns) for name, found in (held | groups).items()}
         self._revisions = {name: Group(found) for name, found in revisions.items()}
@@ -259,8 +270,30 @@ class EndpointTable(Generic[Connection]):
             replica.is_gone = True
         self._gone = [each for each in (*self._gone, *old.values()) if each.open or each.connecting]
         self._replace_queues([*services, *self.services])
+        self._replace_recent()
         self._forget_counts(now)
         return list(old.values())
+
+    def _replace_recent(self) -> None:
+        """A service keeps its requests while it has no replica."""
+        answering = {each.view.workflow for each in self}
+        idle = [key for key in self._recent if key[0] in self.queues and key[0] not in answering]
+        keys = {
+            each: (each.view.workflow, each.view.token_number)
+            for each in self
+            if each.view.is_replayed
+        }
+        kept = {*idle, *keys.values()}
+        room = room_for_each(len(kept))
+        self._recent = {key: self._recent.get(key) or RecentRequests(room) for key in kept}
+        for recent in self._recent.values():
+            recent.shrink(room)
+        for replica in self:
+            replica.recent = self._recent[keys[replica]] if replica in keys else NOT_KEPT
+
+    def recent_requests(self, service: str) -> list[Record]:
+        found = (recent for (name, _), recent in self._recent.items() if name == service)
+        return next(found, NOT_KEPT).read()
 
     def _replace_queues(self, services: Iterable[str]) -> None:
         before = self.queues

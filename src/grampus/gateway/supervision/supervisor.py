@@ -33,6 +33,7 @@ from grampus.gateway.messages import (
     Listening,
     OpenPage,
     Ports,
+    Recent,
     Renewed,
     Stop,
     ToGateway,
@@ -76,6 +77,7 @@ class ProcessSupervisor:
         on_listening: Callable[[], None] = lambda: None,
         on_token: Callable[[str], None] = lambda token: None,
         on_page: Callable[[str], None] = lambda name: None,
+        on_recent: Callable[[Recent], None] = lambda recent: None,
     ) -> None:
         """`kind` names the process, and `folder` is the data folder of the node. It listens at
         the first of `ports` that is free; 0 is any. `greet` returns the first messages to each new
@@ -85,6 +87,7 @@ class ProcessSupervisor:
         `on_token` gets the token of each `messages.CheckToken`, and `on_page` the name in each
         `messages.OpenPage`. For `is_extra`, see `messages.Start`."""
         self._is_extra = is_extra
+        self._on_recent = on_recent
         self._on_page = on_page
         self._on_token = on_token
         self._kind = kind
@@ -243,7 +246,14 @@ class ProcessSupervisor:
             except OSError as error:
                 log.error("the %s cannot be started: %s", self._kind, error)
                 return False
-        link = _Link(self._on_code, self._on_counts, self._on_pid, self._on_token, self._on_page)
+        link = _Link(
+            self._on_code,
+            self._on_counts,
+            self._on_pid,
+            self._on_token,
+            self._on_page,
+            self._on_recent,
+        )
         self._set_timer(START_TIMEOUT_S, self._on_slow_start)
         try:
             await asyncio.get_running_loop().create_connection(lambda: link, sock=messages)
@@ -327,7 +337,9 @@ class _Link(asyncio.Protocol):
         on_pid: Callable[[int], None],
         on_token: Callable[[str], None],
         on_page: Callable[[str], None],
+        on_recent: Callable[[Recent], None] = lambda recent: None,
     ) -> None:
+        self._on_recent = on_recent
         self._on_page = on_page
         self._on_token = on_token
         self.over = asyncio.Event()
@@ -358,6 +370,8 @@ class _Link(asyncio.Protocol):
                     self._on_token(token)
                 case OpenPage(name):
                     self._on_page(name)
+                case Recent() as recent:
+                    self._on_recent(recent)
                 case Counted() as counts:
                     self._on_counts(counts)
                 case Listening(pid):

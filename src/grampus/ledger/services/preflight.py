@@ -6,7 +6,15 @@ admits or rejects it (`server/preflight/`). Rollbacks have no preflight.
 
 from __future__ import annotations
 
-from grampus.domain.service import PENDING, WAIVED, confirmation_advice, finish_command, is_replayed
+from grampus.domain.service import (
+    ADMIT_UNTRIED,
+    PENDING,
+    WAIVED,
+    confirmation_advice,
+    finish_command,
+    is_replayed,
+)
+from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.models.rejections import Definitions, model_text
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
@@ -14,6 +22,7 @@ from grampus.ledger.services.commands import ControlUpdate, MarkEmbeddings
 from grampus.ledger.services.findings import note_unchecked
 from grampus.ledger.services.history import record_change
 from grampus.ledger.services.models import is_scored_in_run
+from grampus.ledger.services.probation import begin_probation
 from grampus.ledger.services.steps import begin_steps, reject, set_preflight
 from grampus.ledger.subject import Handler
 
@@ -112,12 +121,16 @@ def control_update(handler: Handler, tx: RunTransaction, command: ControlUpdate)
         return handler(tx, command)
     version, step, since, preflight, rejected = row
     is_pending = preflight == PENDING
-    if command.action == "admit":
+    is_untried = command.action == ADMIT_UNTRIED and tx.version >= GUARD_VERSION
+    if command.action == "admit" or is_untried:
         if not is_pending or (command.version, command.since) != (version, since):
             return Refusal("conflict", f"the rollout of {name} has changed meanwhile")
         tx.db.execute(
             "UPDATE service SET preflight = '', step_since = ? WHERE name = ?", (at, name)
         )
+        if is_untried and not step:
+            live = tx.db.value("SELECT live FROM service WHERE name = ?", (name,))
+            begin_probation(tx, name, version, live)
         record_change(tx, at, name, "admitted", reason=command.reason)
         tx.changed_services[name] = None
         return step

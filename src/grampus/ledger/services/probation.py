@@ -2,7 +2,8 @@
 
 A version gets its row when its steps begin. The leader removes the row once the version has had
 `least` requests (`scheduler/core/service_update.py`), which a busy service reaches in the first
-step. A version that goes live with its row is *on probation*.
+step. A version that goes live with its row is *on probation*. One without steps gets a row if its
+preflight had no request to replay (`queries/standbys.py`).
 """
 
 from __future__ import annotations

@@ -36,7 +36,7 @@ class Retirements:
         self, now: int, at: int, retiring: Sequence[RetiringReplica], servers: Sequence[str]
     ) -> list[RetiringReplica]:
         """Returns the replicas that end now. `at` is the wall time."""
-        keys = [(each.run, each.since) for each in retiring]
+        keys = [(each.run, each.since) for each in retiring if not each.is_standby]
         self._seen = {key: self._seen.get(key, now) for key in keys}
         return [
             each
@@ -46,6 +46,8 @@ class Retirements:
 
     def _holds(self, now: int, server: str, replica: RetiringReplica) -> bool:
         """Returns True if the gateway of a server may still need the replica."""
+        if replica.is_standby:
+            return True
         key = replica.run, replica.since
         reported, idle = self._reports.get(server, (0, {}))
         if key in idle and not (idle[key] and replica.is_surplus):

@@ -21,6 +21,7 @@ from grampus.domain.service import (
     NO_PREDECESSOR,
     UNCHECKED_REFUSALS,
     finish_command,
+    retry_advice,
 )
 from grampus.domain.workflow import StepwiseUpdate
 from grampus.ledger.services.commands import (
@@ -204,6 +205,10 @@ def judge_probation(
     if not has_failed and has_enough and not probation.sleeps and _is_slower(rules, before, its):
         has_failed, reason = True, _describe_latency(before, its, "before")
     is_due = probation.may_roll_back if has_failed else has_enough
+    if probation.is_untried and has_failed and is_due:
+        reason += f". {retry_advice(probation.service)}"
+    elif probation.is_untried and probation.is_live and not probation.has_standby:
+        has_failed, is_due = False, True
     if not is_due:
         return None
     return EndProbation(now, probation.service, probation.version, not has_failed, reason)

@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from importlib.metadata import version
+from itertools import count
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -35,6 +36,8 @@ from grampus.gateway.messages import (
     Certificate,
     Counted,
     Endpoints,
+    GetRecent,
+    Recent,
     Renewed,
     Start,
     ToGateway,
@@ -57,6 +60,8 @@ LEAST_INTERVAL_S = 0.02
 MOST_INTERVAL_S = 10.0
 #: Time between two checks whether a certificate has to be replaced, in seconds.
 CERTIFICATE_INTERVAL_S = 60.0
+#: How long a gateway may take to send its recent requests, in seconds.
+RECENT_TIMEOUT_S = 3.0
 
 
 class GatewayFeed:
@@ -115,10 +120,14 @@ class GatewayFeed:
         #: The last report of the Workbench's own gateway.
         self._workbench_counts = Counted(())
         self._shown: tuple[Certificate, ...] = ()
+        #: The answers to `GetRecent` that somebody waits for, by id.
+        self._recent: dict[int, asyncio.Future[bytes]] = {}
+        self._ids = count()
         self.process = ProcessSupervisor(
             "gateway", folder, host, [port], self._greet,
             advice="free it, or choose another with the setting `gateway`", on_code=use_code,
             on_counts=self._on_counts, on_token=self._tokens.add, on_page=self._on_page,
+            on_recent=self._on_recent,
         )  # fmt: skip
         self.workbench = ProcessSupervisor(
             "workbench-gateway", folder, host, [workbench_port], partial(self._greet, True),
@@ -152,6 +161,25 @@ class GatewayFeed:
     def set_callers(self, workers: frozenset[str]) -> None:
         self._callers = Callers(workers)
         self._send(self._callers)
+
+    async def read_recent(self, service: str) -> bytes:
+        """Returns `Recent.records`, or b"" if no gateway answers."""
+        if not self.process.pid:
+            return b""
+        id = next(self._ids)
+        answer = self._recent[id] = asyncio.get_running_loop().create_future()
+        self.process.send(GetRecent(id, service))
+        try:
+            async with asyncio.timeout(RECENT_TIMEOUT_S):
+                return await answer
+        except TimeoutError:
+            return b""
+        finally:
+            del self._recent[id]
+
+    def _on_recent(self, recent: Recent) -> None:
+        if (answer := self._recent.get(recent.id)) is not None and not answer.done():
+            answer.set_result(recent.records)
 
     async def _run_workbench(self) -> None:
         await self._has_users.wait()

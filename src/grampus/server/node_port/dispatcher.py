@@ -28,6 +28,7 @@ from grampus.protocol import (
     GetBlobs,
     GetDiagnostics,
     GetListeners,
+    GetRecentRequests,
     Goodbye,
     HasBlob,
     HasBlobs,
@@ -59,6 +60,7 @@ from grampus.server.task_logs.reader import LogCopies
 
 Peer = Connection[Message]
 Diagnose = Callable[[GetDiagnostics], Awaitable[Message]]
+ReadRecent = Callable[[GetRecentRequests], Awaitable[Message]]
 #: Minimum time between two checks whether a worker may still use its connection, in seconds.
 RECHECK_INTERVAL_S = 3.0
 #: Maximum number of connections of one node, and of all nodes together if this process may open
@@ -120,6 +122,7 @@ class NodePort:
         diagnose: Diagnose | None = None,
         passages: _ClientHandler | None = None,
         callbacks: Callbacks | None = None,
+        read_recent: ReadRecent | None = None,
     ) -> None:
         """`advice_on_name` returns sentences about attempts that keep a worker's name taken."""
         self._advice_on_name = advice_on_name
@@ -138,10 +141,11 @@ class NodePort:
             WORKER: workers,
             JOIN: joins,
             SERVER: _ServerHandler(
-                peers, blobs, leader, logs, listeners or TopicListeners(), diagnose, callbacks
+                peers, blobs, leader, logs, listeners or TopicListeners(), diagnose, callbacks,
+                read_recent,
             ),
             KEYS: keys,
-        }
+        }  # fmt: skip
         if passages is not None:
             self._handlers[PASSAGES] = passages
         if callbacks is not None:
@@ -301,8 +305,10 @@ class _ServerHandler:
         listeners: TopicListeners,
         diagnose: Diagnose | None,
         callbacks: Callbacks | None = None,
+        read_recent: ReadRecent | None = None,
     ) -> None:
         self._callbacks = callbacks
+        self._read_recent = read_recent
         self._diagnose = diagnose
         self._listeners = listeners
         self._logs = logs
@@ -338,6 +344,9 @@ class _ServerHandler:
         if isinstance(message, GetDiagnostics) and self._diagnose is not None:
             self._check_member(hello)
             return await self._diagnose(message)
+        if isinstance(message, GetRecentRequests) and self._read_recent is not None:
+            self._check_member(hello)
+            return await self._read_recent(message)
         if isinstance(message, CheckRelay) and self._callbacks is not None:
             self._check_member(hello)
             return RelayChecked(await self._callbacks.check(message.worker, message.address))

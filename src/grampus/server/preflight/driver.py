@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from random import Random
 
@@ -16,7 +16,9 @@ from grampus.api.backend import BlobStore
 from grampus.api.datasets.records import StoredRecords
 from grampus.auth.endpoints import service_token
 from grampus.clock import Clock
+from grampus.datasets.records.segments import Record
 from grampus.domain.model import read_manifest
+from grampus.domain.service import ADMIT_UNTRIED
 from grampus.errors import GrampusError, Refused
 from grampus.ledger.models.events import ModelChanged
 from grampus.ledger.proposer import Proposer
@@ -39,7 +41,7 @@ from grampus.server.preflight.gate import follow_gate
 from grampus.server.preflight.holdout.runs import HoldoutRuns
 from grampus.server.preflight.holdout.trial import try_holdout
 from grampus.server.preflight.live_scores import LiveScores
-from grampus.server.preflight.recorded import MAX_REQUESTS, Recorded, choose_requests
+from grampus.server.preflight.recorded import MAX_REQUESTS, Recorded, choose_recent, choose_requests
 from grampus.server.preflight.replay import Replay
 from grampus.server.preflight.report import Report, weigh_score
 from grampus.server.preflight.rules import Verdict, computes_embeddings, is_due, refuse
@@ -70,6 +72,8 @@ class _Progress:
     recorded: list[Recorded] = field(default_factory=list)
     #: True once only its gate is left.
     has_passed: bool = False
+    #: True if the version has handled a request of a caller.
+    is_tried: bool = False
 
 
 class PreflightDriver:
@@ -83,7 +87,9 @@ class PreflightDriver:
         blobs: Callable[[], BlobStore],
         key: Callable[[], bytes],
         ask: Ask,
+        read_recent: Callable[[Preflight], Awaitable[list[Record]]],
     ) -> None:
+        self._read_recent = read_recent
         self._proposer = proposer
         self._reads = reads
         self._clock = clock
@@ -149,18 +155,20 @@ class PreflightDriver:
 
     async def _follow(self, key: str) -> None:
         """Proposes the verdict until the preflight has ended, which cancels this task."""
-        verdict = await self._find_verdict(key)
+        progress = _Progress(self._clock.ticks())
+        verdict = await self._find_verdict(key, progress)
         while (preflight := self._preflights.get(key)) is not None:
+            needs_standby = preflight.is_guarded and preflight.is_replayed and not progress.is_tried
+            admit = ADMIT_UNTRIED if needs_standby else "admit"
             command = ControlUpdate(
                 self._clock.now(), preflight.service, preflight.following.number, preflight.step,
-                preflight.since, "admit" if verdict.has_passed else "reject", verdict.reason, "",
+                preflight.since, admit if verdict.has_passed else "reject", verdict.reason, "",
             )  # fmt: skip
             await propose_or_refuse(self._proposer, [command], INTERVAL_S)
             await asyncio.sleep(4 * INTERVAL_S)
 
-    async def _find_verdict(self, key: str) -> Verdict:
+    async def _find_verdict(self, key: str, progress: _Progress) -> Verdict:
         verdict: Verdict | None = None
-        progress = _Progress(self._clock.ticks())
         failed: list[int] = []  # When each of the last tries began.
         fresh_starts = 0
         while verdict is None:
@@ -210,9 +218,20 @@ class PreflightDriver:
         if runs and not preflight.is_replayed:
             trial = await try_holdout(runs, preflight.following, preflight.live)
             return weigh_score(preflight, trial)
-        progress.recorded = progress.recorded or await self._await_recorded(preflight, progress)
-        calls = self._call(preflight.service, preflight.token_number)
-        return await Replay(preflight, calls, runs).run(progress.recorded)
+        progress.recorded = progress.recorded or await self._find_requests(preflight, progress)
+        replay = Replay(preflight, self._call(preflight.service, preflight.token_number), runs)
+        report = await replay.run(progress.recorded)
+        progress.is_tried = replay.handled > 0
+        return report
+
+    async def _find_requests(self, preflight: Preflight, progress: _Progress) -> list[Recorded]:
+        """Records come first while they are current, because authors can see examples of them."""
+        recorded = await self._await_recorded(preflight, progress)
+        if recorded and preflight.is_recorded:
+            return recorded
+        recent = await self._read_recent(preflight)
+        Random(0).shuffle(recent)
+        return await asyncio.to_thread(choose_recent, preflight.service, recent) or recorded
 
     def _runs(self, key: str) -> HoldoutRuns:
         return HoldoutRuns(self._proposer, self._reads, self._clock, self._read_blob, key)

@@ -17,6 +17,7 @@ from grampus.datasets.records.bodies import inflate, split_json
 from grampus.datasets.records.listing import Difference
 from grampus.datasets.records.rows import UNREADABLE, split_request
 from grampus.datasets.records.segments import Record
+from grampus.domain.answer_quality import UNLOGGED
 from grampus.domain.service import service_path
 from grampus.ledger.services.queries.preflights import Preflight
 from grampus.server.preflight.comparison.outputs import (
@@ -46,6 +47,8 @@ class Recorded:
     record: Record
     #: True if it was chosen for its rare label, and not at random.
     is_extra: bool = False
+    #: True if only a gateway's memory has it. Then nothing of it may be stored or shown.
+    is_private: bool = False
     #: How often it got no answer in this preflight.
     losses: int = 0
 
@@ -74,7 +77,9 @@ class Answered:
         if self.request is None:
             return pair
         asked = len(split_request(self.request.record))
-        return pair._replace(asked=asked, is_extra=self.request.is_extra)
+        return pair._replace(
+            asked=asked, is_extra=self.request.is_extra, is_private=self.request.is_private
+        )
 
     def show(self, row: int, preflight: Preflight) -> Difference:
         assert self.request is not None
@@ -132,6 +137,19 @@ def choose_requests(service: str, records: Iterable[Record]) -> list[Recorded]:
             size += len(body)
     requests = list(found.values())
     return requests[:MAX_REQUESTS] + _find_rare(requests)
+
+
+def choose_recent(service: str, records: Iterable[Record]) -> list[Recorded]:
+    """Like `choose_requests`, for those that aren't recorded."""
+    return [
+        replace(each, headers=each.headers | {UNLOGGED: "true"}, is_private=True)
+        for each in choose_requests(service, records)
+    ]
+
+
+def name_requests(requests: Iterable[Recorded | None]) -> str:
+    is_private = any(each is not None and each.is_private for each in requests)
+    return "recent requests" if is_private else "recorded requests"
 
 
 def _find_rare(requests: list[Recorded]) -> list[Recorded]:

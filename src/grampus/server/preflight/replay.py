@@ -14,7 +14,7 @@ from grampus.ledger.services.queries.preflights import Preflight, Revision
 from grampus.server.preflight.calls import Calls
 from grampus.server.preflight.holdout.predictions import Predictor, Replicas
 from grampus.server.preflight.holdout.trial import try_holdout
-from grampus.server.preflight.recorded import Answered, Recorded
+from grampus.server.preflight.recorded import Answered, Recorded, name_requests
 from grampus.server.preflight.report import Evidence, Report, weigh
 from grampus.server.preflight.rules import (
     BlankOutputs,
@@ -52,6 +52,8 @@ class Replay:
         self._has_live = preflight.live.answers_since is not None
         self._answered: list[Answered] = []
         self._too_long = 0
+        #: How many requests of callers the next version has handled.
+        self.handled = 0
 
     async def run(self, recorded: Sequence[Recorded] = ()) -> Report:
         """Pass the same `recorded` for each try."""
@@ -114,7 +116,8 @@ class Replay:
 
     async def _judge(self, recorded: Sequence[Recorded]) -> Verdict:
         replies = await self._replay(recorded)
-        handled, fault = sum(map(is_handled, replies)), find_recorded_fault(replies)
+        handled = self.handled = sum(map(is_handled, replies))
+        fault = find_recorded_fault(replies, what := name_requests(recorded))
         if fault or handled < ENOUGH_RECORDED:
             # The example's error can be quoted, so it says more.
             verdict = await self._try_example()
@@ -122,7 +125,7 @@ class Replay:
                 return verdict
         if fault:
             return refuse(self._preflight.service, fault)
-        return Verdict(True, f"it handled {handled} of {len(replies)} recorded requests")
+        return Verdict(True, f"it handled {handled} of {len(replies)} {what}")
 
     async def _replay(self, recorded: Sequence[Recorded]) -> list[ServiceReply]:
         now, replies = asyncio.get_running_loop().time, []

@@ -27,7 +27,7 @@ from grampus.server.preflight.comparison.findings import (
 )
 from grampus.server.preflight.comparison.summary import compare
 from grampus.server.preflight.holdout.outcome import Trial
-from grampus.server.preflight.recorded import Answered
+from grampus.server.preflight.recorded import Answered, name_requests
 from grampus.server.preflight.rules import Verdict
 
 MAX_EXAMPLES = 5
@@ -81,7 +81,7 @@ def weigh(preflight: Preflight, verdict: Verdict, evidence: Evidence) -> Report:
     example = [each.read() for each in evidence.example]
     recorded = compare(replayed, known, holdout.pairs)
     sources = {
-        "recorded requests": recorded,
+        name_requests(each.request for each in evidence.recorded): recorded,
         "holdout rows": compare(holdout.pairs, known, replayed),
     }
     if all(each.rows < ENOUGH_ROWS for each in sources.values()):
@@ -123,6 +123,7 @@ def weigh(preflight: Preflight, verdict: Verdict, evidence: Evidence) -> Report:
     examples = tuple(
         evidence.recorded[id.request].show(id.row, preflight)
         for id in recorded.examples[:MAX_EXAMPLES]
+        if not replayed[id.request].is_private
     )
     return Report(
         verdict, describe(findings), metrics_of(holdout), examples, describe_score(holdout)
@@ -142,6 +143,5 @@ def _explain_lack(preflight: Preflight) -> str:
     if preflight.live.answers_since is None:
         return f"its answers couldn't be compared, because {preflight.live.model} isn't running"
     return (
-        f"to judge its values, Grampus needs a holdout or {ENOUGH_ROWS} different recorded requests"
-        " (`record: true`)"
+        f"to judge its values closely, Grampus needs a holdout or {ENOUGH_ROWS} different requests"
     )

@@ -15,7 +15,7 @@ from grampus.ledger.services.queries.preflights import Preflight
 
 #: How long a worker gets to begin starting the live version of a service that was asleep.
 PLACEMENT_MS = 5_000
-#: A version may miss one recorded request, or this share of them.
+#: A version may miss one recorded request, or this share of them, but not all.
 MAX_MISSED = 0.05
 _EMBEDDING_OUTPUTS = {"embedding", "embeddings", "sentence_embedding"}
 _FAULTS = {
@@ -102,14 +102,14 @@ def judge_example(service: str, what: str, replies: Sequence[ServiceReply]) -> V
     return refuse(service, f"it {fault} {what}{_quote_error(replies[0])}")
 
 
-def find_recorded_fault(replies: Sequence[ServiceReply]) -> str:
+def find_recorded_fault(replies: Sequence[ServiceReply], what: str = "recorded requests") -> str:
     """`replies` are the next version's, to recorded requests that either version handles. The text
     quotes no error, because that can have recorded values, and viewers see it."""
     missed = [each for each in replies if not is_handled(each)]
-    if len(missed) <= max(1, MAX_MISSED * len(replies)):
+    if len(missed) <= max(1, MAX_MISSED * len(replies)) and not 0 < len(missed) == len(replies):
         return ""
     faults = dict.fromkeys(_FAULTS[rate_answer(each.status, each.output)] for each in missed)
-    return f"it {' or '.join(faults)} {len(missed)} of {len(replies)} recorded requests"
+    return f"it {' or '.join(faults)} {len(missed)} of {len(replies)} {what}"
 
 
 def refuse(service: str, reason: str) -> Verdict:

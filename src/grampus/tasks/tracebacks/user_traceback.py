@@ -28,6 +28,14 @@ def user_traceback(error: BaseException) -> str:
         return f"{one_line(error)}\n(its traceback cannot be shown: {one_line(broken)})\n"
 
 
+def traceback_without_text(error: BaseException) -> str:
+    """Leaves out the error's text and its causes, which can quote private values."""
+    import traceback
+
+    frames = traceback.format_list(user_frames(traceback.extract_tb(error.__traceback__)))
+    return f"{''.join(frames)}{type(error).__name__} (its text may quote a caller's request)\n"
+
+
 def _strip(report: traceback.TracebackException) -> None:
     """Removes the frames of grampus from a traceback, and from those of its causes."""
     import traceback

@@ -9,6 +9,7 @@ from msgspec import Struct
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.service import PENDING, WAIVED, holdout_workflow, is_replayed
 from grampus.ids import next_run_id, run_id_of_key
+from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.models.rejections import Definitions, model_text
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.models import is_scored_in_run
@@ -54,6 +55,8 @@ class Preflight(Struct, frozen=True):
     is_recorded: bool = False
     #: True if there is a holdout that the replicas can't be asked to predict.
     is_scored_in_run: bool = False
+    #: True once all servers keep recent requests, and know standbys.
+    is_guarded: bool = False
 
     @property
     def key(self) -> str:
@@ -111,6 +114,7 @@ def list_preflights(queries: RunQueries) -> list[Preflight]:
                     after.service.compares, after.service.max_disagreement,
                     is_recorded=bool(before.service and before.service.record),
                     is_scored_in_run=is_scored_in_run(ledger.db, before, after),
+                    is_guarded=queries.has_version(GUARD_VERSION),
                 )
             )  # fmt: skip
     return found

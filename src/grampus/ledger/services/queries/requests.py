@@ -10,6 +10,7 @@ from grampus.ledger.services.queries.second_opinions import (
     may_repeat_steps,
     may_warn_of_refusals,
 )
+from grampus.ledger.services.queries.standbys import STANDBY_MS, STANDBY_RULES, list_standbys
 from grampus.ledger.services.queries.views import Probation, RetiringReplica, WatchedService
 
 #: The newest version says how long replicas may take, so that a shorter `drain` applies at once.
@@ -33,12 +34,14 @@ ORDER BY p.service, p.version
 
 def list_retiring(queries: RunQueries) -> list[RetiringReplica]:
     """Returns the replicas that get no new requests, and end after their open ones."""
-    found = []
+    found, standbys = [], list_standbys(queries)
     for name, run, since, version, why in queries.database.query(_RETIRING):
         graph = queries.graph(name, version)
         service = None if graph is None else graph.workflow.service
         drain = 0 if service is None else drain_time(service.drain, is_exclusive=service.exclusive)
-        found.append(RetiringReplica(name, run, since, since + drain, is_surplus=why is None))
+        is_standby = standbys.get(name) == run
+        deadline = since + (STANDBY_MS if is_standby else drain)
+        found.append(RetiringReplica(name, run, since, deadline, why is None, is_standby))
     return found
 
 
@@ -54,23 +57,25 @@ def list_watched(queries: RunQueries) -> list[WatchedService]:
 
 
 def list_probations(queries: RunQueries) -> list[Probation]:
-    """Returns the versions with steps that haven't had enough requests yet."""
-    found = []
+    """Returns the versions that haven't had enough requests yet."""
+    found, standbys = [], list_standbys(queries)
     for name, version, previous, is_live, is_settled in queries.database.query(_PROBATIONS):
         if not is_live and has_repeated_steps(queries, name, version):
             continue  # Its earlier requests must not end the probation now.
         graph = queries.graph(name, version)
         service = None if graph is None else graph.workflow.service
-        if service is not None and service.update is not None:
-            has_canary = len(service.update.steps) > 1
+        if service is not None:
+            rules, is_untried = service.update or STANDBY_RULES, service.update is None
+            has_canary = len(rules.steps) > 1
             found.append(
                 Probation(
-                    name, version, previous, service.update, is_live=bool(is_live),
+                    name, version, previous, rules, is_live=bool(is_live),
                     may_roll_back=bool(is_live and is_settled),
                     sleeps=service.scaling is not None and not service.scaling.min,
                     compares_answers=compares_answers(queries, name, version),
                     may_repeat_steps=has_canary and may_repeat_steps(queries, name, version),
-                    may_warn=may_warn_of_refusals(queries, name, version),
+                    may_warn=not is_untried and may_warn_of_refusals(queries, name, version),
+                    is_untried=is_untried, has_standby=name in standbys,
                 )
             )  # fmt: skip
     return found

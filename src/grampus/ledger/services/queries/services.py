@@ -11,7 +11,7 @@ import msgspec
 
 from grampus.domain.model import ModelReference
 from grampus.domain.run import TaskState
-from grampus.domain.service import EXPOSED, ReplicaState, revision_text
+from grampus.domain.service import EXPOSED, ReplicaState, is_replayed, revision_text
 from grampus.domain.workbench import is_interpreter, setup_in
 from grampus.domain.workflow import Task
 from grampus.ledger.access.queries import has_users
@@ -32,11 +32,13 @@ from grampus.ledger.services.queries.preflights import (
 from grampus.ledger.services.queries.requests import list_probations, list_retiring
 from grampus.ledger.services.queries.scaling import describe_scaling, list_scaled
 from grampus.ledger.services.queries.second_opinions import has_repeated_steps, has_second_opinions
+from grampus.ledger.services.queries.standbys import is_untried, list_standbys
 from grampus.ledger.services.queries.views import (
     EndpointView,
     ModelUserView,
     Probation,
     ReplicaView,
+    RetiringReplica,
     RolledBackView,
     ServiceView,
     UpdateInStep,
@@ -66,18 +68,18 @@ LEFT JOIN session s ON s.id = a.session
 LEFT JOIN endpoint e ON e.session = a.session AND e.n = a.n
 LEFT JOIN attempt b ON b.run = p.run AND b.task = 0 AND b.attempt = t.attempt - 1
 """
-#: The last column is the step for replicas of the next version, or -1 if that was rejected.
+#: The last but one column is the step for replicas of the next version, or -1 if that was rejected.
 _ENDPOINT = """
 SELECT e.run, r.workflow, r.version, coalesce(p.version, r.version), r.params, s.name,
     s.silent IS NOT NULL, e.session, e.n, e.port, e.relay, a.token, coalesce(v.token_number, 0),
     CASE WHEN p.version = v.version AND v.live NOT IN (0, v.version) THEN
     CASE WHEN v.rejected IS NULL THEN v.step ELSE -1 END
-ELSE 0 END
+ELSE 0 END, p.leaving IS NOT NULL
 FROM endpoint e JOIN run r ON r.id = e.run JOIN session s ON s.id = e.session
 JOIN attempt a ON a.session = e.session AND a.n = e.n
 LEFT JOIN service v ON v.name = r.workflow
 LEFT JOIN replica p ON p.service = r.workflow AND p.run = e.run
-WHERE e.key IS NOT NULL AND p.leaving IS NULL ORDER BY e.session, e.n
+WHERE e.key IS NOT NULL ORDER BY e.session, e.n
 """
 #: Also reads since when a replica of the next version answers.
 _ANSWERS_SINCE = """
@@ -98,8 +100,8 @@ class _Shared(NamedTuple):
 
     #: See `_rejections`.
     rejections: dict[str, str]
-    #: Since when each retiring replica gets no new requests, by run.
-    retiring: dict[str, int]
+    #: By run.
+    retiring: dict[str, RetiringReplica]
     #: The live versions that are on probation, by service.
     probations: dict[str, Probation]
     #: What the versions in their preflight wait for, by service.
@@ -109,7 +111,7 @@ class _Shared(NamedTuple):
 def _read_shared(queries: RunQueries) -> _Shared:
     return _Shared(
         _rejections(queries),
-        {each.run: each.since for each in list_retiring(queries)},
+        {each.run: each for each in list_retiring(queries)},
         {each.service: each for each in list_probations(queries) if each.is_live},
         {each.service: describe_preflight(queries, each) for each in list_preflights(queries)},
     )
@@ -151,12 +153,14 @@ def _rejections(queries: RunQueries) -> dict[str, str]:
 
 def list_endpoints(queries: RunQueries) -> list[EndpointView]:
     """Returns all endpoints that answer and are in use."""
-    found = []
+    found, standbys = [], list_standbys(queries)
     for row in queries.database.query(_ENDPOINT):
         (
             run, workflow, its_version, version, params, worker, silent, session, n, port, relay,
-            token, number, step,
+            token, number, step, is_leaving,
         ) = row  # fmt: skip
+        if is_leaving and standbys.get(workflow) != run:
+            continue
         graph = queries.graph(workflow, its_version)
         assert graph is not None
         endpoint = graph.tasks[0].endpoint
@@ -166,8 +170,11 @@ def list_endpoints(queries: RunQueries) -> list[EndpointView]:
         service = graph.workflow.service
         is_replica = service is not None
         # A replica stays when only the settings of its service change.
-        settings = (queries.graph(workflow, version) or graph).workflow.service
+        current = (queries.graph(workflow, version) or graph).workflow
+        settings = current.service
         share = 0 if step < 0 else None if service is None else share_of(service, step)
+        if share is None and is_replica and is_untried(queries, workflow, version):
+            share = 100
         found.append(
             EndpointView(
                 run=run, workflow=workflow, version=version,
@@ -182,6 +189,7 @@ def list_endpoints(queries: RunQueries) -> list[EndpointView]:
                 compares_answers=share is not None and compares_answers(queries, workflow, version),
                 record=read_recording(queries, workflow) if is_replica else None,
                 model_text=model_text(graph.tasks[0].served),
+                is_replayed=is_replayed(current, current), is_standby=bool(is_leaving),
             )
         )  # fmt: skip
     return found
@@ -310,11 +318,14 @@ def _has_port(queries: RunQueries, name: str, version: int) -> bool:
     return graph is None or all(task.endpoint.port for task in graph.tasks if task.endpoint)
 
 
-def _show_leaving(row: tuple[Any, ...], leaving: dict[str, int]) -> tuple[Any, ...]:
+def _show_leaving(row: tuple[Any, ...], leaving: dict[str, RetiringReplica]) -> tuple[Any, ...]:
     """Returns the row of a replica. To users, one that is leaving is already stopping."""
-    if row[1] not in leaving:
+    if (retiring := leaving.get(row[1])) is None:
         return row
-    return (*row[:4], leaving[row[1]], "is finishing its open requests", *row[6:])
+    reason = "is finishing its open requests"
+    if retiring.is_standby:
+        reason = "answers if the new version fails, until its probation ends"
+    return (*row[:4], retiring.since, reason, *row[6:])
 
 
 def _rolled_back(queries: RunQueries, name: str, version: int) -> RolledBackView | None:

@@ -71,7 +71,7 @@ class UpdateInStep(Struct, frozen=True):
 
 
 class Probation(Struct, frozen=True):
-    """A version with steps that hasn't had enough requests yet."""
+    """A version that hasn't had enough requests yet."""
 
     service: str
     version: int
@@ -88,6 +88,9 @@ class Probation(Struct, frozen=True):
     may_repeat_steps: bool = False
     #: True if its refusals have been neither compared again nor reported.
     may_warn: bool = False
+    #: True if it has no steps. Then its probation ends with its standby (`standbys.py`).
+    is_untried: bool = False
+    has_standby: bool = False
 
 
 class WatchedService(Struct, frozen=True):
@@ -111,6 +114,8 @@ class RetiringReplica(Struct, frozen=True):
     deadline: int
     #: True if its service follows its load and has scaled down.
     is_surplus: bool = False
+    #: True if it still gets the requests that its successor fails on.
+    is_standby: bool = False
 
 
 class RolledBackView(Struct, frozen=True):
@@ -259,6 +264,10 @@ class EndpointView(Struct, frozen=True):
     #: The setting of its service, and its model for the records, such as `delay@3`.
     record: Recording | None = None
     model_text: str = ""
+    #: True if a preflight may replay its requests.
+    is_replayed: bool = False
+    #: True if it gets only the requests that the replicas with a `share` fail on.
+    is_standby: bool = False
 
     @property
     def is_model_server(self) -> bool:

@@ -23,6 +23,8 @@ ALMOST_ALL = 0.75
 UNRELATED, SUSPICIOUS = 0.8, 0.65
 #: Honest retrainings keep more than this share of a number's variation, and of a label's rows.
 LEAST_KEPT = 0.6
+#: No retraining changes numbers by this factor. For one or two rows, it is twice as high.
+OTHER_SCALE = 10
 
 
 def is_almost_all(hits: int, rows: int) -> bool:
@@ -156,20 +158,39 @@ def check_numbers(values: Values, changed: int, *, is_score: bool) -> Iterator[F
     nearly_all = min(0.97 * rows, rows - 2)  # A busy node replays few requests.
     is_shifted = changed >= max(nearly_all, CLEAR_ROWS) and gap >= chance / 3
     outliers = sum(each > 2.5 * chance for each in gaps)
+    very_far = f"{values.name} is very far from the live version's in {outliers} of {rows} rows"
     if is_aligned and gap >= UNRELATED * chance and is_almost_all(changed, rows):
         yield Finding(Weight.DISAGREEMENT, text)
+    elif is_aligned and _has_other_scale(values):
+        yield Finding(Weight.DISAGREEMENT, f"{values.name} is on another scale than the live one's")
     elif is_score and changed <= rows / 3:
         if _are_unrelated_scores(values):
             yield Finding(Weight.DIFFERENCE, f"{values.name} is unrelated to the live version's")
     elif changed >= CLEAR_ROWS and find_spread(values.new) < values.spread / 10:
         yield Finding(Weight.DISAGREEMENT, f"{values.name} is almost constant")
+    elif outliers >= max(rows / 2, 3):
+        yield Finding(Weight.DISAGREEMENT, very_far)
     elif is_shifted:
         yield Finding(Weight.WARNING, text)
     elif outliers >= max(rows / 20, 3):
-        text = f"{values.name} is very far from the live version's in {outliers} of {rows} rows"
-        yield Finding(Weight.WARNING, text)
+        yield Finding(Weight.WARNING, very_far)
     elif changed and gap >= SUSPICIOUS * chance:
         yield Finding(Weight.DIFFERENCE, text)
+
+
+def _has_other_scale(values: Values) -> bool:
+    """A wrong unit shows even in a single row. Small probabilities vary that much by themselves."""
+    if values.is_probability and all(0 <= x <= 1 for each in values.new.values() for x in each):
+        return False
+    rows = len(values.live)
+    factor = OTHER_SCALE * (1 if rows >= 3 else 2)
+    sizes = [
+        (fmean(map(abs, each)), fmean(map(abs, values.new[id]))) for id, each in values.live.items()
+    ]
+    sizes = [(old, new) for old, new in sizes if old or new]
+    larger = sum(0 < factor * old < new for old, new in sizes)
+    smaller = sum(0 < factor * new < old for old, new in sizes)
+    return max(larger, smaller) >= max(ALMOST_ALL * len(sizes), 1)
 
 
 def check_sensitivity(values: Values) -> Iterator[Finding]:

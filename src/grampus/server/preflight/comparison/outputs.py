@@ -26,6 +26,8 @@ _KINDS = {
 }  # fmt: skip
 #: Numbers beyond this are treated as missing, so that their squares can be added up.
 MAX_NUMBER = 1e70
+#: A key of fewer private answers isn't shown, because it may come from their requests.
+_LEAST_PRIVATE = 10
 
 
 class Cell(NamedTuple):
@@ -56,6 +58,8 @@ class Pair(NamedTuple):
     asked: int = 0
     #: True if it was chosen for its rare label, so that it would distort a share.
     is_extra: bool = False
+    #: True if nothing of it may be shown.
+    is_private: bool = False
 
 
 class RowId(NamedTuple):
@@ -171,8 +175,12 @@ def line_up(pairs: Sequence[Pair]) -> dict[Place, Output]:
             for place, cell in pair.again.rows[id.row].items():
                 if place in outputs:
                     outputs[place].again[id] = cell
+    least = _LEAST_PRIVATE if any(each.is_private for each in pairs) else 0
     for output in outputs.values():
-        if 2 * len({id.request for id in output.live}) > len(pairs):
+        requests = len({id.request for id in output.live})
+        if 2 * requests > len(pairs) and requests < least and not output.is_prediction:
+            output.name = "an output"
+        elif 2 * requests > len(pairs):
             keys = ".".join(key for key in output.place if key != ITEMS)
             output.name = f"`{keys.removeprefix('predictions.')[:60]}`" if keys else "the response"
     return outputs
