@@ -36,7 +36,7 @@ WORKBENCH = "grampus.workbench"
 OPENED_PORT = "_port-"
 #: States of a preflight: the version is being tried, or a user has finished its rollout by hand.
 PENDING, WAIVED = "pending", "waived"
-#: The action that ends a preflight in which no caller's request could be replayed.
+#: The action that ends a preflight in which no caller's request was replayed, or one was missed.
 ADMIT_UNTRIED = "admit-untried"
 #: The change of a service that has a preflight's findings, and what stands between them.
 CHECKED, FINDINGS_SEPARATOR = "checked", "; "

@@ -193,23 +193,6 @@ def test_a_task_uses_the_servers_of_its_attempt(
         assert models.add("delay", "1.onnx") == "delay@1"
 
 
-def test_a_service_says_when_requests_are_the_first_test_of_its_model(
-    grampus: Call, tmp_path: Path
-) -> None:
-    (tmp_path / "twice.py").write_text("def predict(x):\n    return 2 * x\n")
-    (tmp_path / "twice.yaml").write_text("service: twice\nmodel: twice@prod\n")
-    assert grampus("model", "add", "twice", "twice:predict", "--alias", "prod")[0] == 0
-    code, out, err = grampus("service", "apply", "twice.yaml")
-    assert (code, out) == (0, "twice 1\n"), err
-    assert "twice@1 has no signature or example, so it is first tested by real requests" in err
-    tensor = {"name": "x", "shape": [1], "datatype": "FP64", "data": [1.5]}
-    (tmp_path / "example.json").write_text(json.dumps({"inputs": [tensor]}))
-    grampus("model", "add", "twice", "twice:predict", "--alias", "prod", "--example",
-            "example.json")  # fmt: skip
-    code, _, err = grampus("service", "apply", "twice.yaml")
-    assert (code, "first tested" in err) == (0, False)
-
-
 def test_a_service_says_when_workers_may_lack_the_packages_of_its_replicas(
     grampus: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

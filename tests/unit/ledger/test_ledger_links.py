@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from grampus.api.definitions.partial_waits import describe_partial_waits
+from grampus.api.definitions.partial_waits import complete_waits
 from grampus.api.reruns.dependents import dependents_of_run
 from grampus.api.reruns.former_ticks import describe_former_ticks
 from grampus.api.routes.runs.runs import _read_run
@@ -507,21 +507,25 @@ def test_a_wait_for_all_ticks_needs_each_one_of_its_window(world):
 
 
 @pytest.mark.parametrize(
-    ("schedule", "after", "moved", "count"),
+    ("schedule", "after", "moved", "meant"),
     [
-        (at(2), "hourly", None, 1),
-        (at(2), "hourly", "all", 0),
-        (at(2), "hourly", "0h", 0),
-        (HOURLY, "hourly", None, 0),
-        (Schedule("0 2 * * 1-5", tz="Europe/Paris"), "daily", None, 0),
-        (None, "hourly", None, 0),
+        (at(2), "hourly", None, "all"),
+        (at(2), "beside", None, "all"),
+        (at(2), "unknown", None, None),
+        (at(2), "hourly", "0h", "0h"),
+        (HOURLY, "hourly", None, None),
+        (Schedule("0 2 * * 1-5", tz="Europe/Paris"), "daily", None, None),
+        (None, "hourly", None, None),
     ],
 )
-def test_publishing_suggests_waiting_for_all_ticks(world, schedule, after, moved, count):
+def test_a_wait_for_a_more_frequent_workflow_gets_all_ticks(world, schedule, after, moved, meant):
     world.add("hourly", HOURLY)
     world.add("daily", at(1))
     workflow = Workflow("report", waiting(after, moved), schedule=schedule)
-    assert len(describe_partial_waits(world.queries(), workflow, ALL_NAMES, world.now)) == count
+    beside = {"beside": Workflow("beside", (), schedule=HOURLY)}
+    assert complete_waits(world.queries(), workflow, beside, world.now).tasks == waiting(
+        after, meant
+    )
 
 
 def test_a_backfill_of_a_follower_runs_the_dates_that_its_upstream_has(world):

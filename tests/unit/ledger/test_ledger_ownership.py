@@ -196,3 +196,12 @@ def test_a_rollback_restores_what_was_gone_then():
     for by in (GONE, GONE, ""):
         roll_back(site)
         assert paused_by(site) == by
+
+
+def test_a_rename_must_not_leave_a_follower_behind(site):
+    renamed = "workflow: n\nrenamed_from: nightly\ntasks: {a: {shell: x}}"
+    follower = "workflow: f\nschedule: {after: %s, tz: UTC}\ntasks: {a: {shell: x}}"
+    assert "f is scheduled after nightly" in site.refused(
+        renamed, follower % "nightly", prune=False
+    )
+    assert not site.deploy(renamed, follower % "n", prune=False).refusals

@@ -249,3 +249,20 @@ async def test_only_a_version_without_recent_requests_gets_a_standby(recent, ver
         await until(lambda: not list_preflights(leader.book.queries))
     leader.book.settle()
     assert (leader.book.service().live, bool(leader.book.service().probation)) == (2, has_standby)
+
+
+@looped
+async def test_a_version_that_has_missed_one_request_gets_a_standby():
+    leader = Leader([ONE], TWO)
+    leader.recent = [Record(0, 1, b"", "", 0, 200, b"/p", b"%d" % n, None) for n in range(3)]
+    ask = leader.ask
+
+    async def refuse_one(call):
+        is_missed = call.json == b"0" and call.credentials["Grampus-Revision"] == "2"
+        return REFUSED if is_missed else await ask(call)
+
+    leader.ask = refuse_one
+    async with leader.leading():
+        await until(lambda: not list_preflights(leader.book.queries))
+    leader.book.settle()
+    assert (leader.book.service().live, leader.book.service().probation) == (2, 1)

@@ -22,6 +22,7 @@ from grampus.api.definitions.dated_reads import check_dated_reads
 from grampus.api.definitions.followed_workflows import with_followed_zones
 from grampus.api.definitions.named_rights import check_named
 from grampus.api.definitions.notebook_folders import with_notebook_folders
+from grampus.api.definitions.partial_waits import with_whole_waits
 from grampus.api.definitions.secrets import check_channels, hidden_problems, with_passwords
 from grampus.api.definitions.served_models import check_served_model
 from grampus.api.notes.note_access import check_named_notes
@@ -72,7 +73,7 @@ async def admit(
     """Returns a client's definition with all defaults, and its packed form for a command. Raises
     InvalidInput, Forbidden or HttpProblem."""
     workflow = await receive_definition(backend, uploads, definition, purpose)
-    workflow = await with_followed_zones(backend, workflow)
+    workflow = await with_whole_waits(backend, await with_followed_zones(backend, workflow), {})
     if purpose == "publish":
         if refused := await check_dated_reads(backend, [workflow], uploads.rights.visible):
             raise InvalidInput(refused[workflow.name])

@@ -10,7 +10,6 @@ from grampus.api.definitions.datasets import (
 )
 from grampus.api.definitions.followed_workflows import describe_followed
 from grampus.api.definitions.old_names import describe_dates
-from grampus.api.definitions.partial_waits import describe_partial_waits
 from grampus.api.definitions.resources import describe_resources
 from grampus.api.definitions.schedule_changes import describe_schedule_changes
 from grampus.api.definitions.secrets import describe_secrets
@@ -18,7 +17,7 @@ from grampus.api.definitions.started_workflows import describe_started
 from grampus.domain.access.visible import Visible
 from grampus.domain.datasets.options import has_datasets
 from grampus.domain.definition.groups import describe_groups
-from grampus.domain.workflow import DEFAULT_GROUP, StartWorkflow, Wait, Workflow
+from grampus.domain.workflow import DEFAULT_GROUP, StartWorkflow, Workflow
 from grampus.ledger.isolation.queries import read_new_team
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.queries.rollbacks import explain_unchanged
@@ -51,8 +50,6 @@ async def remarks_on(
     if tasks := [(t.name, t.group) for t in workflow.tasks if t.group != DEFAULT_GROUP]:
         workers = await backend.reads.query(RunQueries.workers)
         notes += describe_groups(tasks, {each.group for each in workers if each.state == "LIVE"})
-    if any(isinstance(task.action, Wait) for task in workflow.tasks):
-        notes += await backend.reads.query(describe_partial_waits, workflow, visible, now)
     notes += await describe_resources(backend, workflow)
     notes += await describe_datasets(backend, workflow)
     if created and has_datasets(workflow):

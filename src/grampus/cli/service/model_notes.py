@@ -13,8 +13,7 @@ if TYPE_CHECKING:
 
 
 def note_model(client: Client, workflow: Workflow) -> None:
-    """Prints a message if a model does not describe its inputs, because then it cannot be tested
-    before the first requests. Prints another one if workers may lack the packages of replicas."""
+    """Prints the model's own warning, and a note if workers may lack the packages of replicas."""
     from msgspec import convert
 
     from grampus.domain.model import Manifest, ModelFormat, ModelReference
@@ -30,11 +29,6 @@ def note_model(client: Client, workflow: Workflow) -> None:
     manifest = convert(found.manifest, Manifest)
     if warning := find_warning(manifest):
         note(f"warning: {found} {warning}")
-    if not manifest.says_inputs:
-        note(
-            f"note: {found} has no signature or example, so it is first tested by real requests."
-            " To test it before that: grampus model add --example FILE"
-        )
     package = "onnxruntime" if manifest.format is ModelFormat.ONNX else "numpy"
     # Requirements of the model usually bring numpy. Workers of a replica that answers have it.
     if manifest.requires or find_spec(package) or client.service(workflow.name).info().ready:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -135,6 +135,17 @@ def check_unused(staying: Sequence[Workflow], gone: Sequence[str]) -> Iterator[s
             yield (
                 f"pruning would remove {name}, which {workflow.name} starts or waits for: change"
                 f" {workflow.name} too, or add --yes"
+            )
+
+
+def check_followers(staying: Sequence[Workflow], renamed: Mapping[str, str]) -> Iterator[str]:
+    """A schedule that follows an old name would never start again, and nothing would fail."""
+    for workflow in staying:
+        followed = {name for each in schedules_of(workflow).values() for name in each.after}
+        for old in sorted(followed.intersection(renamed)):
+            yield (
+                f"{workflow.name} is scheduled after {old}, which becomes {renamed[old]}, so it"
+                " would never start again: change its `after` too"
             )
 
 

@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 from msgspec import UNSET
 
+from grampus.domain.workflow import Workflow
 from grampus.ledger.access import audit
 from grampus.ledger.alerts.commands import RUN_CHANNEL
 from grampus.ledger.apply_versions import GUARD_VERSION
@@ -103,13 +104,18 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
             if each.change not in ("same", "gone")
         ]
     published = [each for each in members if isinstance(each, Published)]
+
+    def staying() -> list[Workflow]:
+        names = (member.name for member in deployment.members)
+        return [tx.definition(name, x.version) for name, x in zip(names, published, strict=True)]
+
+    if tx.version >= GUARD_VERSION and dates.renamed and len(published) == len(members):
+        refusals += guards.check_followers(staying(), dates.renamed)
     if deployment.prune and gone and len(published) == len(members):
         refusals += guards.check_pruning(deployment, gone, len(before))
         refusals += guards.check_rules(deployment, gone)
         if not deployment.confirmed:
-            names = (member.name for member in deployment.members)
-            staying = [tx.definition(n, p.version) for n, p in zip(names, published, strict=True)]
-            refusals += guards.check_unused(staying, gone)
+            refusals += guards.check_unused(staying(), gone)
     others += dates.describe_renamed()
     others += _prune(handlers, tx, at, deployment, gone)
     others += settings.prune_pools(handlers, tx, at, deployment)

@@ -72,7 +72,7 @@ class _Progress:
     recorded: list[Recorded] = field(default_factory=list)
     #: True once only its gate is left.
     has_passed: bool = False
-    #: True if the version has handled a request of a caller.
+    #: As in `Replay`.
     is_tried: bool = False
 
 
@@ -221,7 +221,7 @@ class PreflightDriver:
         progress.recorded = progress.recorded or await self._find_requests(preflight, progress)
         replay = Replay(preflight, self._call(preflight.service, preflight.token_number), runs)
         report = await replay.run(progress.recorded)
-        progress.is_tried = replay.handled > 0
+        progress.is_tried = replay.is_tried
         return report
 
     async def _find_requests(self, preflight: Preflight, progress: _Progress) -> list[Recorded]:

@@ -52,8 +52,8 @@ class Replay:
         self._has_live = preflight.live.answers_since is not None
         self._answered: list[Answered] = []
         self._too_long = 0
-        #: How many requests of callers the next version has handled.
-        self.handled = 0
+        #: True if the next version has handled requests of callers, and missed none.
+        self.is_tried = False
 
     async def run(self, recorded: Sequence[Recorded] = ()) -> Report:
         """Pass the same `recorded` for each try."""
@@ -116,7 +116,8 @@ class Replay:
 
     async def _judge(self, recorded: Sequence[Recorded]) -> Verdict:
         replies = await self._replay(recorded)
-        handled = self.handled = sum(map(is_handled, replies))
+        handled = sum(map(is_handled, replies))
+        self.is_tried = 0 < handled == len(replies)
         fault = find_recorded_fault(replies, what := name_requests(recorded))
         if fault or handled < ENOUGH_RECORDED:
             # The example's error can be quoted, so it says more.

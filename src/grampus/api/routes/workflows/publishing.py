@@ -23,6 +23,7 @@ from grampus.api.definitions.dated_reads import check_dated_reads
 from grampus.api.definitions.file_changes import record_file_changes
 from grampus.api.definitions.followed_workflows import with_zones_together
 from grampus.api.definitions.old_names import check_renames
+from grampus.api.definitions.partial_waits import with_whole_waits
 from grampus.api.definitions.project_files import with_project
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import new_router, wait_until_current
@@ -177,6 +178,7 @@ async def read_members(
     for index, found in check_renames(workflows):
         problems.add(index, InvalidInput([found]))
     by_name = await with_zones_together(backend, workflows.values())
+    by_name = {name: await with_whole_waits(backend, x, by_name) for name, x in by_name.items()}
     refused = await check_dated_reads(backend, list(by_name.values()), uploads.rights.visible)
     members, files, at = dict[int, Member](), BundleFiles(backend), backend.clock.now()
     for index, workflow in workflows.items():
