@@ -397,11 +397,11 @@ def wait(
         scheduled tick at or before this run's tick has succeeded. If you also pass `file` or
         `until`, or pass a task's output or a list, this is the ordinary `after` option instead.
     `tick`: shifts the tick that `after` waits for, for example "-4h" or "previous". With "all",
-        it waits for every tick in this run's window, such as the 24 hours of a day.
+        it waits for every tick in this run's window, such as the 24 hours of a day. That is the
+        default if the other workflow runs more often, and then "0h" waits only for the latest.
     `period`: waits for the runs in a period instead, however they were started: "today",
-        "last_week", "last_3_hours" or a date. The newest run of each day or hour has to succeed,
-        and you get a warning if an earlier one hasn't. With `tick="all"`, all of them have to.
-    `newest`: only the newest runs of the `period` matter, so there is no such warning.
+        "last_week", "last_3_hours" or a date. All its ticks have to succeed.
+    `newest`: only the newest run of each day or hour of the `period` has to succeed.
     `allow_missing`: continues if that tick has no run and will never get one, for example because
         it was skipped or predates the other workflow.
     `order_only`: this run uses none of that data, so a repair there never makes it outdated.
