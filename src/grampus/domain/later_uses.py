@@ -58,7 +58,8 @@ def find_later_uses(workflow: Workflow, by_caller: Iterable[LaterUse] = ()) -> d
             uses = [use for read in reads for use in _uses_of(read, task, later[read.source[:2]])]
             if isinstance(task.action, Shell):
                 uses = [use for r in reads for use in _uses_of_files(r, task, later[r.source[:2]])]
-            if encoded := encode_uses([*_shared_by_elements(task), *uses]):
+            known = workflow.later_uses.get(task.name, ())
+            if encoded := encode_uses([*known, *_shared_by_elements(task), *uses]):
                 found[task.name] = encoded
         elif task.name != workflow.returns:
             continue  # Its reads count for the task that needs its value.

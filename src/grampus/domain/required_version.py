@@ -374,6 +374,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
         Feature(15, field, "`repair`", lambda w: w.repair is not None)
         for field in ("Workflow.repair", "AutoRepair.within", "AutoRepair.max_parallel")
     ),
+    Feature(15, "Workflow.later_uses", "checks of shared state", lambda w: bool(w.later_uses)),
     Feature(15, "Service.exposed", "`exposed`", lambda w: bool(w.service and w.service.exposed)),
     _task("slots=0", "tasks that wait for another DAG", _waits_for_dag, 10),
     *(Feature(11, f"Airflow.{name}", "assets", _has_assets) for name in ("inlets", "outlets")),

@@ -21,6 +21,7 @@ from msgspec import Meta, Struct, field, structs
 from msgspec.structs import replace
 
 from grampus.domain.scalars.duration import UNITS
+from grampus.domain.values.later_use import LaterUse
 
 ParamType = Literal[
     "str", "int", "float", "bool", "date", "list", "json", "datetime", "decimal", "dict",
@@ -788,7 +789,7 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     owners: tuple[str, ...] = ()
     #: How many attempts of one run can be active at once; None means no limit.
     max_active_tasks: int | None = None
-    #: How the graph differs from its function as plain Python. Every run shows these warnings.
+    #: Every run shows these. They are about params, or come from a release before 0.8.
     warnings: tuple[str, ...] = ()
     #: Params without an annotation whose inferred type has answered `is` or `isinstance`.
     tested_params: tuple[str, ...] = ()
@@ -812,6 +813,8 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     data_rules: Literal[0, 3] = 0
     #: None leaves its repairs to people.
     repair: AutoRepair | None = None
+    #: By task: what it must not change, besides what `find_later_uses` sees in the graph.
+    later_uses: dict[str, tuple[LaterUse, ...]] = field(default_factory=dict)
 
     def content(self) -> bytes:
         """Returns the canonical bytes, which `read_workflow` reads. Fields and the names of

@@ -478,8 +478,8 @@ def _add(
     for key, default in marked_defaults(function).items():
         arguments.setdefault(key, default)
     if trace.shared_state is not None:
-        trace.shared_state.on_call(function, given)
-        trace.shared_state.on_constants(function, arguments)
+        uses = trace.later_uses[node] = trace.shared_state.on_call(function, given)
+        trace.shared_state.on_constants(function, arguments, uses)
     values, computed = encode_arguments(trace, trace.added, node, function, arguments, given)
     if len(values) > 1 and not _takes_kwargs(function):
         values = dict(sorted(values.items()))

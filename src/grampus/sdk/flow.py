@@ -267,12 +267,9 @@ class WorkflowFunction(HasTarget):
         from grampus.sdk.changes.shared_state import SharedState
         from grampus.sdk.tracing.param_refs import param_refs
 
-        def warn(text: str) -> None:
-            trace.add_note(text)
-            trace.run_warnings.append(text)
-
         folder = Path(os.path.abspath(self.source)).parent
-        trace.shared_state = SharedState(self.__wrapped__, find_root(folder) or folder, warn)
+        refuse = functools.partial(trace.add_problem, None)
+        trace.shared_state = SharedState(self.__wrapped__, find_root(folder) or folder, refuse)
         problems = trace.reader.problems
         returns: str | None = None
         with trace, self._loop.restored(), trace.observer:
@@ -283,8 +280,8 @@ class WorkflowFunction(HasTarget):
                 refs = param_refs(trace, self.__wrapped__, params)
                 with trace.effects.building():
                     result = self.__wrapped__(**refs)
-                returns = returned_task(trace, result)
                 trace.report_uncalled()
+                returns = returned_task(trace, result)
             except TraceError as error:
                 if error.problem not in problems:
                     problems.append(error.problem)
@@ -324,7 +321,6 @@ class WorkflowFunction(HasTarget):
 
         If the workflow is invalid, the problems are in the result rather than raised.
         """
-        from grampus.domain.run_warnings import within_limits
         from grampus.sdk.dynamic.definition import declare_dynamic
         from grampus.sdk.dynamic.suggestion import (
             could_be_dynamic,
@@ -402,7 +398,7 @@ class WorkflowFunction(HasTarget):
                 name for name in untyped_params(function) if f"params.{name}" in trace.settled_tests
             ),
             why_unshared=why_unshared,
-            warnings=within_limits(trace.run_warnings),
+            later_uses={name: tuple(x) for name, x in trace.later_uses.items() if x},
             **settings,
         )
         if head["overlap"] or workflow.max_active_runs:

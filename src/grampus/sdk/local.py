@@ -41,7 +41,7 @@ from grampus.domain.schedules.window import Window, own_window, passed_window
 from grampus.domain.templates.references import FILES_INPUT
 from grampus.domain.templates.template import render
 from grampus.domain.tracking.metric_lines import Point
-from grampus.domain.values.later_use import decode_uses, uses_for_call
+from grampus.domain.values.later_use import DIFFERS, decode_uses, uses_for_call
 from grampus.domain.worker_task import for_worker
 from grampus.domain.workflow import (
     Approve,
@@ -542,7 +542,7 @@ class _Worker:
         called = sub_run_of(action, scope, other, window)
         for changed in called.changed:
             text = f"{action.name} gets `{changed}` as JSON, which changes the value"
-            self.differences.warn(task, changed, f"{text}. Correct the param's annotation")
+            raise TaskFailure(f"{DIFFERS}{text}. Correct the param's annotation")
         secrets, connections = self.given
         outputs: dict[str, Any] = {}
         try:

@@ -327,7 +327,7 @@ def _prepare(
         command = render_simple(command, scope, quote=True)
         shell.check_variables({name: env[name] for name in task.env})
     argv = shell.argv(command)
-    # The runner adds the warnings about values to the run.
+    # The runner refuses these values, or warns about them.
     if argv is None or (scope is not None and check_values(action.command, scope)):
         return _with_runner(
             invocation, task_plan, import_folder, blob_path, env, cwd, environment, scratch, source

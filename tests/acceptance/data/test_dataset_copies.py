@@ -104,8 +104,8 @@ def crawl(peeks: bool = False):
 """
 
 
-def test_runs_warn_of_a_function_that_peeks(ground, client):
+def test_a_function_that_peeks_fails_its_run(ground, client):
     client.apply(ground.write("crawl.py", DYNAMIC))
     assert warnings_of(client, succeed(client, "crawl")) == []
-    (warning,) = warnings_of(client, succeed(client, "crawl", peeks=True))
-    assert "looked at state/page at crawl.py:13, but only tasks see the dataset" in warning
+    reason = client.start("crawl", {"peeks": True}, wait=True).reason
+    assert "looked at state/page at crawl.py:13, but only tasks see the dataset" in reason

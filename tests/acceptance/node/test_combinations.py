@@ -1,12 +1,15 @@
-"""Each generated program gives Python's result, is refused with a fix that works, or warns about
+"""Each generated program gives Python's result, is refused with a fix that works, or fails at
 exactly that difference: as a graph and as a dynamic workflow, on a node and in `local()`."""
 
 import contextlib
 import os
+import re
 import tempfile
 
 import pytest
 
+from grampus.errors import UsageError
+from grampus.tasks.failure import TaskFailure
 from tests.support.differential import shared_grampus
 from tests.support.differential.combinations import generated_combination, module_source
 from tests.support.differential.running import imported, write
@@ -72,33 +75,20 @@ def expected(tmp_path, path, program, dynamic):
             return getattr(module, program.name(dynamic))()
 
 
-def assert_right_or_warned(program, result, warnings, expected):
-    if not program.loses_a_change:
-        assert (result, warnings) == (expected, [])
-        return
-    assert warnings
-    for text in warnings:
-        assert text.startswith("change"), "it blames another call"
-        assert "return" in text.lower()
+LOST = r"it changed its copy .* [Rr]eturn"
 
 
 @pytest.mark.rotates("dynamic")
 @pytest.mark.parametrize(("program", "dynamic"), cases(10))
 def test_locally(tmp_path, path, program, dynamic, expected):
     with imported(path) as module, contextlib.chdir(tempfile.mkdtemp(dir=tmp_path)):
-        run = getattr(module, program.name(dynamic)).local()
-    result = run.outputs["collect.0" if dynamic else "collect"]
-    assert_right_or_warned(program, result, run.warnings, expected)
-
-
-def warnings_of(client, run):
-    found = []
-    for warning in run.warnings:
-        if "sub-run has warnings" in warning.text:
-            found += warnings_of(client, client.run(warning.text.split()[-1]))
-        else:
-            found.append(f"{warning.task}: {warning.text}")
-    return found
+        flow = getattr(module, program.name(dynamic))
+        if program.loses_a_change:
+            with pytest.raises((TaskFailure, UsageError), match=LOST):
+                flow.local()
+            return
+        run = flow.local()
+    assert (run.outputs["collect.0" if dynamic else "collect"], run.warnings) == (expected, [])
 
 
 @pytest.mark.rotates("program")
@@ -106,9 +96,12 @@ def warnings_of(client, run):
 def test_on_a_node(client, program, dynamic, expected):
     for _ in range(2 if "_cached" in program.body else 1):  # The second run uses the cache.
         run = client.wait(client.start(program.name(dynamic)), timeout=120)
+        if program.loses_a_change:
+            assert (run.state, bool(re.search(LOST, run.reason))) == ("FAILED", True), run.reason
+            continue
         assert run.state == "SUCCEEDED", run.reason
         result = client.result(run, "collect.0" if dynamic else "collect")
-        assert_right_or_warned(program, result, warnings_of(client, run), expected)
+        assert (result, list(run.warnings)) == (expected, [])
 
 
 @pytest.mark.parametrize("dynamic", [False])
@@ -119,7 +112,7 @@ def test_a_refused_graph_suggests_the_dynamic_form(path, program, dynamic):
     assert any("dynamic=True" in each.message for each in problems), problems
 
 
-def test_a_run_keeps_types_and_shows_invented_zeros(client, tmp_path):
+def test_a_run_keeps_types_and_invents_no_zero(client, tmp_path):
     (path := tmp_path / "single.py").write_text(
         "from grampus import shell, task, workflow\n"
         "@task\ndef kind(x): return type(x).__name__\n"
@@ -128,6 +121,5 @@ def test_a_run_keeps_types_and_shows_invented_zeros(client, tmp_path):
         "    shell('test {{ tasks.kind.output | int }} = 0')\n"
     )
     run = client.start(path, wait=True)
-    assert (run.state, client.result(run, "kind")) == ("SUCCEEDED", "tuple")
-    (zero,) = warnings_of(client, run)
-    assert "`| int` replaced a value" in zero
+    assert (run.state, client.result(run, "kind")) == ("FAILED", "tuple")
+    assert "`| int` got a value" in run.reason

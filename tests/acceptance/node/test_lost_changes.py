@@ -1,16 +1,16 @@
-"""A run warns about the changes that it loses, and keeps equal paths equal."""
+"""A run fails if it would lose a change, and keeps equal paths equal."""
 
 import pytest
 
 from tests.support.differential.lost_changes import ROWS, SHARED, declare, write_project
 from tests.support.processes.node import Ground
 
-LOSSES = """
-rows = load(); fill(rows); graph_fills(rows); show(rows)
-db = create(); count(db, show(insert(db).name))
-publish(write('a'))
-CFG['env'] = 'test'; env()
-"""
+LOSSES = {
+    "rows = load(); graph_fills(rows); show(rows)": ROWS,
+    "notes(maybe_note(False)); set_level(2); level()": "`set_level` sets `LEVEL`",
+    "notes(note())": SHARED,
+    "random.seed(1); draw_freely(1)": "seeds `random`",
+}
 PATHS = """
 paths = write_all()
 worst = bad(paths)
@@ -34,37 +34,37 @@ def client(ground):
 
 @pytest.fixture
 def run(ground, client, tmp_path, dynamic):
-    def run(body=None):
+    def run(body=None, state="SUCCEEDED"):
         name = f"flow_{int(dynamic)}"
         if body:
             write_project(tmp_path, declare(name, body, dynamic))
             deployed = ground.cli("deploy", str(tmp_path))
             assert deployed.returncode == 0, deployed.stderr
         ended = client.wait(client.start(name), timeout=120)
-        assert ended.state == "SUCCEEDED", ended.failure
+        assert ended.state == state, ended.failure
         return ended
 
     return run
 
 
+@pytest.mark.rotates("body")
+@pytest.mark.parametrize("body", LOSSES)
 @both_kinds
-def test_each_loss_is_a_warning(run):
-    found = [each.text for each in run(LOSSES).warnings]
-    expected = [ROWS, "sub-run has warnings", "the file w.db", "path is absolute", SHARED]
-    assert [sum(part in text for text in found) for part in expected] == [1] * len(found), found
+def test_a_loss_fails_the_run(run, body):
+    assert LOSSES[body] in run(body, "FAILED").reason
 
 
 @pytest.mark.parametrize("dynamic", [False])
-def test_a_command_warns_only_if_the_original_is_used(run):
+def test_a_command_fails_only_if_the_original_is_used(run):
     body = (
         "used, unused = write_into('a'), write_into.options(name='other')('b')\n"
-        "shell('touch {{ tasks.write_into.output }}/new', name='lost')\n"
-        "shell('touch {{ tasks.other.output }}/new', name='private')\n"
+        "first = shell('touch {{ tasks.other.output }}/new', name='private')\n"
+        "shell('touch {{ tasks.write_into.output }}/new', name='lost', after=first)\n"
         "show(used)"
     )
-    (warning,) = run(body).warnings
-    assert warning.task == "lost"
-    assert "changed its copy of out/new, but `show` uses the original" in warning.text
+    reason = run(body, "FAILED").reason
+    assert "lost" in reason
+    assert "changed its copy of out/new, but `show` uses the original" in reason
 
 
 @pytest.mark.rotates("dynamic")
@@ -77,7 +77,7 @@ def test_equal_paths_stay_equal(run, client, dynamic):
 
 @pytest.mark.rotates("dynamic")
 @both_kinds
-def test_a_cached_task_warns_once_its_argument_is_used_later(run):
+def test_a_cached_task_fails_once_its_argument_is_used_later(run):
     assert not run("rows = load(); fill_once(rows); show(1)").warnings
     for body in ("rows = load(); fill_once(rows); show(rows)", None):
-        assert [ROWS in each.text for each in run(body).warnings] == [True]
+        assert ROWS in run(body, "FAILED").reason

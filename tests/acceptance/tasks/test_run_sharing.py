@@ -12,6 +12,7 @@ import pytest
 
 from tests.acceptance.sharing import EMPTY, SAVER, open_user
 from tests.support.processes.warden_ground import is_alive
+from tests.support.requirements import OLDER_LIBRARIES
 from tests.support.samples.checkouts import write_files
 from tests.support.waiting import PATIENCE, until
 
@@ -399,7 +400,7 @@ def test_no_step_gets_a_cached_file_of_an_older_version(user, top):
     load = "return load()", WRITES
     chain = user.run(write(1), load, write(2), load, top=top)
     assert chain.results()[1::2] == ["1", "2"]
-    assert "global or cache" in chain.process("s3").why_new
+    assert "global or cache" in chain.process("s2").why_ended
 
 
 def test_a_library_saves_with_the_last_step_and_a_late_write_is_reported(user):
@@ -627,3 +628,16 @@ def test_without_namespaces_a_fork_server_outlasts_its_runs_but_not_a_killed_shi
         assert kill_while_it_waits(lambda process: process) == (server, False)
         before, after = kill_while_it_waits(psutil.Process.parent)
         assert before == server not in (after, False)
+
+
+@pytest.mark.older_libraries
+def test_no_step_sees_what_another_did_to_the_default_connection_of_duckdb(user):
+    env = {"env": {"PYTHONPATH": str(OLDER_LIBRARIES / "duckdb-1.5")}}
+    own = "return duckdb.connect().sql('select 1').fetchone()[0]"
+    add = (
+        "duckdb.sql('create table if not exists t (n int); insert into t values (1)')\n"
+        "return duckdb.sql('select sum(n) from t').fetchone()[0]"
+    )
+    chain = user.run(*((body, env) for body in (own, own, add, add)), top="import duckdb")
+    assert (chain.results(), chain.counts()) == ([1, 1, 1, 1], [0, 1, 2, 0])
+    assert "DuckDB" in chain.process("s3").why_new

@@ -86,8 +86,7 @@ def test_a_param_does_not_run_in_an_inner_shell(ground, client):
     run = client.start(ground.write("nested.yaml", NESTED), wait=True)
     assert run.state == "FAILED"
     assert "42" not in printed(client, run.id)
-    assert "two words\n" in printed(client, run.id, "words")
-    assert "part of its code" in str(run.warnings)
+    assert "part of its code" in client.task(run, "words").reason
 
 
 @pytest.mark.workbench

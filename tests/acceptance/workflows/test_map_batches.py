@@ -185,22 +185,14 @@ def test_a_cached_batch_does_not_depend_on_unused_files(client, tmp_path):
 
 
 @pytest.mark.parametrize(("dynamic", "reuse"), [(False, False), (True, False), (False, "run")])
-def test_each_element_starts_from_the_seeds_of_its_module(client, tmp_path, dynamic, reuse):
-    seeds = "random.seed(0); numpy.random.seed(0)"
-    for top, different in ((seeds, 1), ("", 6)):
+def test_elements_draw_different_numbers_or_fail(client, tmp_path, dynamic, reuse):
+    def run(top):
         (file := tmp_path / "seeded_flows.py").write_text(SEEDED % (top, dynamic, reuse))
-        run = client.wait(client.start(file).id, timeout=120)
-        assert run.state == "SUCCEEDED", run.reason
-        assert all("same random numbers" in each.text for each in run.warnings)
-        drawn = client.result(run.id, "seeded" if dynamic else "draw")
-        assert [len(set(each)) for each in zip(*drawn, strict=True)] == [different] * 2
+        return client.wait(client.start(file).id, timeout=120)
 
-
-def test_seeds_carry_over_in_a_reused_process_as_they_do_without_batches(client, tmp_path):
-    source = SEEDED.replace("@task", "@task(reuse=True)").replace(", reuse=%r", "")
-    (file := tmp_path / "seeded_flows.py").write_text(source % ("random.seed(0)", False))
-    drawn = client.result(client.wait(client.start(file).id, timeout=120).id, "draw")
-    assert len({number for number, _ in drawn[:3]}) == 3
+    assert "same random numbers" in run("numpy.random.seed(0)").reason
+    drawn = client.result(run("").id, "seeded" if dynamic else "draw")
+    assert [len(set(each)) for each in zip(*drawn, strict=True)] == [6, 6]
 
 
 def test_elements_share_files_and_globals_as_in_a_loop_but_batches_do_not(client):

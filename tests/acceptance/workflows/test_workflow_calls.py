@@ -261,24 +261,23 @@ def test_what_crosses_between_separately_published_workflows_is_reported(client,
     for each in load(path):
         client.apply_all([each])
     assert warnings("ordered", kind="base") == []
-    for [text] in (warnings("ordered", kind="subclass"), warnings("ordered_later")):
-        assert "sized gets `order` as JSON, which changes the value" in text
+    for name, params in (("ordered", {"kind": "subclass"}), ("ordered_later", {})):
+        reason = client.start(name, params, wait=True).reason
+        assert "sized gets `order` as JSON, which changes the value" in reason
     [text] = warnings("uses_pickle")
     assert text.startswith("made: made was published on its own and returned a pickle")
-    [text] = warnings("guesses")
-    assert "`| int` replaced a value" in text
+    assert "`| int` got a value" in client.start("guesses", wait=True).reason
 
     client.apply_all(load(path))
     assert warnings("ordered", kind="subclass") + warnings("uses_pickle") == []
 
 
-def test_a_list_warns_when_it_invents_a_zero(client, tmp_path):
+def test_a_list_invents_no_zero(client, tmp_path):
     path = tmp_path / "zeros.yaml"
     path.write_text(
         "workflow: zeros\ntasks:\n  each: {shell: 'true', map: \"{{ ['abc' | int] }}\"}\n"
     )
-    [warning] = succeeded(client, client.start(path)).warnings
-    assert warning.text.startswith("map: `| int` replaced a value")
+    assert "map: `| int` got a value" in client.start(path, wait=True).reason
 
 
 PAYING = """
@@ -292,17 +291,14 @@ tasks:
 """
 
 
-def test_an_event_and_a_question_warn_when_they_invent_a_zero(client, tmp_path):
+def test_an_event_and_a_question_invent_no_zero(client, tmp_path):
     (tmp_path / "paying.yaml").write_text(PAYING)
     client.apply_all(load(tmp_path / "paying.yaml"))
     client.send_event("invoices", {"amount": "1,200"})
+    client.send_event("invoices", {"amount": "1200"})
     [run] = until(lambda: list(client.runs(workflow="paying")))
-    until(lambda: len(client.run(run.id).warnings) > 1)
-    assert sorted(each.text.partition(" replaced")[0] for each in client.run(run.id).warnings) == [
-        "approve.text: `| float`",
-        "schedule: params.amount: `| int`",
-    ]
-    client.cancel(run.id)
+    assert client.run(run.id).params["amount"] == 1200
+    assert "approve.text: `| float` got a value" in client.wait(run, timeout=120).reason
 
 
 HABITS = """

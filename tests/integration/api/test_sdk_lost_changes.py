@@ -1,4 +1,4 @@
-"""local() warns about each change that a worker would lose, and about nothing else."""
+"""local() refuses each change that a worker would lose, and nothing else."""
 
 import random
 import sys
@@ -7,6 +7,8 @@ from types import ModuleType
 import numpy as np
 import pytest
 
+from grampus.errors import InvalidInput, UsageError
+from grampus.tasks.failure import TaskFailure
 from tests.support.differential.lost_changes import (
     BOTH,
     DYNAMIC,
@@ -18,18 +20,24 @@ from tests.support.differential.lost_changes import (
 )
 from tests.support.differential.running import imported
 
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+
+def refusal_of(flow):
+    try:
+        assert flow.local().warnings == []
+    except (InvalidInput, UsageError, TaskFailure) as error:
+        return [str(error)]
+    return []
 
 
 @pytest.fixture
-def warnings_of(tmp_path, monkeypatch):
+def refusals_of(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("LOST_CHANGE", "prod")
     (project := tmp_path / "project").mkdir()
 
     def run(text, times=1):
         with imported(write_project(project, text)) as module:
-            return [module.flow.local().warnings for _ in range(times)][-1]
+            return [refusal_of(module.flow) for _ in range(times)][-1]
 
     states = random.getstate(), np.random.get_state()
     yield run
@@ -46,8 +54,8 @@ def check(found, expected):
     ("body", "dynamic"),
     [*((b, False) for b in BOTH | GRAPHS), *((b, True) for b in BOTH | DYNAMIC)],
 )
-def test_a_program_gets_its_warning(warnings_of, body, dynamic):
-    check(warnings_of(declare("flow", body, dynamic)), (BOTH | DYNAMIC | GRAPHS)[body])
+def test_a_program_is_refused_unless_it_is_correct(refusals_of, body, dynamic):
+    check(refusals_of(declare("flow", body, dynamic)), (BOTH | DYNAMIC | GRAPHS)[body])
 
 
 def test_a_change_does_not_overtake_an_earlier_reader(tmp_path, monkeypatch):
@@ -58,8 +66,8 @@ def test_a_change_does_not_overtake_an_earlier_reader(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("dynamic", [False, True])
-def test_a_global_is_reported_in_the_second_run_too(warnings_of, dynamic):
-    check(warnings_of(declare("flow", "CFG['env'] = 'test'; env()", dynamic), times=2), SHARED)
+def test_a_global_is_reported_in_the_second_run_too(refusals_of, dynamic):
+    check(refusals_of(declare("flow", "CFG['env'] = 'test'; env()", dynamic), times=2), SHARED)
 
 
 @pytest.mark.parametrize(
@@ -72,12 +80,15 @@ def test_a_global_is_reported_in_the_second_run_too(warnings_of, dynamic):
         ("np.random.seed(0)", "np.random.seed(n); np.random.rand()", ""),
         ("np.random.seed(0)", "random.random()", ""),
         ("from random import choice\ndef fix(n): random.seed(n)\nfix(1)", "choice('ab')", SAME),
+        ("np.random.seed(0)", "n > 2 and np.random.rand()", ""),
+        ("import pandas\nnp.random.seed(0)", "pandas.Series([1, 2]).sample(n=1)", SAME),
+        ("np.random.seed(0)\nclass Own:\n def sample(n): ...", "Own.sample(n=1)", ""),
         ("if __name__ == '__main__': random.seed(0)", "random.random()", ""),
     ],
 )
-def test_only_a_generator_that_is_seeded_on_import_repeats(warnings_of, setup, body, expected):
+def test_only_a_generator_that_is_seeded_on_import_repeats(refusals_of, setup, body, expected):
     text = f"import numpy as np\n{setup}\n@task\ndef sample(n): {body}\n"
-    check(warnings_of(text + declare("flow", "sample.map([1, 2])", False)), expected)
+    check(refusals_of(text + declare("flow", "sample.map([1, 2])", False)), expected)
 
 
 @pytest.mark.parametrize("dynamic", [False, True])
@@ -96,17 +107,17 @@ def test_only_a_generator_that_is_seeded_on_import_repeats(warnings_of, setup, b
     ],
 )
 def test_the_settings_of_a_library_stay_in_their_process(
-    warnings_of, monkeypatch, setup, body, in_task, expected, dynamic
+    refusals_of, monkeypatch, setup, body, in_task, expected, dynamic
 ):
     monkeypatch.setitem(sys.modules, "mlflow", library := ModuleType("mlflow"))
     for name in ("set_experiment", "set_tracking_uri", "start_run", "log_metric", "log_text"):
         setattr(library, name, lambda *_: None)
     text = f"import mlflow\n{setup}\n@task\ndef train(): {in_task}\n"
-    check(warnings_of(text + declare("flow", f"{body}; train()", dynamic)), expected)
+    check(refusals_of(text + declare("flow", f"{body}; train()", dynamic)), expected)
 
 
 @pytest.mark.parametrize(
-    ("body", "warns"),
+    ("body", "is_refused"),
     [
         ("f's3://bucket/{path}'", True),
         ("f'{LEVEL}/{path.as_posix()}'", True),
@@ -119,7 +130,7 @@ def test_the_settings_of_a_library_stay_in_their_process(
         ("dict(from_path=path, to_path=f'raw/{other}')", False),
     ],
 )
-def test_a_received_path_is_no_name_for_an_upload(warnings_of, body, warns):
+def test_a_received_path_is_no_name_for_an_upload(refusals_of, body, is_refused):
     text = f"@task\ndef upload(path, other): {body}\n"
-    found = warnings_of(text + declare("flow", "upload(write('a'), Path('b'))", False))
-    check(found, "a received path is absolute" * warns)
+    found = refusals_of(text + declare("flow", "upload(write('a'), Path('b'))", False))
+    check(found, "a received path is absolute" * is_refused)

@@ -75,8 +75,9 @@ DYNAMIC_IDIOMS = [
     "    show((type(e), str(e)), [getattr(e, a, 0) for a in ['code'] if a in vars(e)])",
     "try: throw(1)\nexcept OSError as e: show(e.errno, e.filename)\nfinally: show('end')",
     "try: throw(7)\nexcept* Picky as e: show(e.exceptions[0].code)\nexcept* ValueError: show(0)",
-    "own = [1]; show(push(own, 2, when='2026-01-02')); own.append(3); show(own)",
-    "f = make.submit(rows); show({'a': [f]}, push.submit(f, f)); show(f.result() is f.result())",
+    "own = [1]; show(push([*own], 2, when='2026-01-02')); own.append(3); show(own)",
+    "f = make.submit(rows); show({'a': [f]}, push.submit([], f, f))\n"
+    "show(f.result() is f.result())",
     "try: show(make.submit(odd.submit(2)))\nexcept ValueError as e: show(e.args)",
     "try: odd.options(max_parallel=2).map([1, 4, 6, 3])\nexcept ValueError as e: show(e.args)",
     "show(make.map([]), make.map(i for i in rows))",

@@ -114,6 +114,32 @@ def note_in_copies():
     third = list(third)
     seen.append(1), third.append(1)
 @task
+def maybe_note(is_wanted): is_wanted and SEEN.append(1)
+@task
+def set_level(n):
+    global LEVEL
+    LEVEL = n
+@task
+def set_variable(text): os.environ["LOST_CHANGE"] = text
+class Settings:
+    rate, other = 1, 1
+@task
+def set_rate(n): Settings.rate = n
+@task
+def rate(): return Settings.rate
+@task
+def maybe_fill(rows, is_wanted): is_wanted and rows.append(1)
+@task
+def shortened(rows):
+    rows.pop()
+    return list(rows)
+@task
+def hides(path):
+    try: return Path("/lake") / path
+    except Exception: return None
+@workflow
+def sets_level(): set_level(2)
+@task
 def grid(): return __import__("numpy").zeros((2, 2))
 @task
 def bump(array): array += 1
@@ -155,7 +181,7 @@ def dynamic_fills(rows: list): return filled(rows)
 def pops(rows: list): rows.pop()
 """
 ROWS, SHARED, SAME = "changed its copy of `rows`", "don't share variables", "same random numbers"
-#: The bodies of workflow functions, each with a part of its only warning.
+#: The bodies of workflow functions, each with a part of its refusal.
 BOTH = {
     "rows = load(); fill(rows); show(rows)": ROWS,
     "rows = load(); fill(rows); return rows": "Return `rows`",
@@ -192,6 +218,24 @@ BOTH = {
     "notes(note())": SHARED,
     "notes(note_by_alias())": SHARED,
     "notes(note_in_copies())": "",
+    "notes(maybe_note(True))": SHARED,
+    "notes(maybe_note(False))": "",
+    "notes(0); note()": "",
+    "note(); show(len(SEEN))": SHARED,
+    "print(len(SEEN)); note()": "",
+    "set_level(2); level()": SHARED,
+    "set_level(1); level()": "",
+    "sets_level(); level()": SHARED,
+    "set_variable('test'); variable()": SHARED,
+    "set_variable('prod'); variable()": "",
+    "set_rate(2); rate()": SHARED,
+    "set_rate(1); rate()": "",
+    "for n in range(30): set_level(1 + n // 29)\nlevel()": SHARED,
+    "for step in (note, level, lambda: notes(0)): step()": SHARED,
+    "random.seed(1); draw_freely(1)": "seeds `random`",
+    "rows = []; maybe_fill(rows, True); show(rows)": ROWS,
+    "rows = []; maybe_fill(rows, False); show(rows)": "",
+    "hides(write('a'))": "a received path is absolute",
     "g = grid(); bump(g[0]); show(g)": "copy of `array`",
     "g = grid(); a, b = g[0], g[1]; bump(a); show(b); show(len(g))": "",
     "draw.map([1, 2])": SAME,
@@ -238,6 +282,11 @@ DYNAMIC = {
     "rows = load()\ndef report(): print(rows)\nfill(rows); report()": ROWS,
     "rows = load(); await asyncio.gather(fill_later(rows)); return rows": ROWS,
     "note(); return SEEN": SHARED,
+    "rows = load()\ntry: fill(rows)\nexcept BaseException: pass\nreturn rows": ROWS,
+    "p = parts(); p['n'] = shortened(p['a']); return p": ROWS,
+    "p = parts(); p['a'] = shortened(p['a']); p['b'] = shortened(p['b']); return p": "",
+    "p = parts()\nfor key in p: p[key] = shortened(p[key])\nreturn p": "",
+    "b = box(); b.rows = shortened(b.rows); return b": "",
     "g = grid(); a, b = g[:, 0], g[:, 1]; bump(a); show(b)": "",
     "g = grid(); column = g[:, 0]; bump(g); show(column)": "copy of `array`",
     "env_of.map(range(25))\nCFG['env'] = 'test'\nenv_of(0)": SHARED,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import msgspec
 import pytest
 
 from grampus.domain.flow.conditions import Scope, evaluate_condition, evaluate_list
@@ -29,7 +30,8 @@ def full(text):
 
 
 def ask(when, strict=True):
-    return evaluate_condition(f"{{{{ {full(when)} }}}}", scope(strict))
+    known = msgspec.structs.replace(scope(strict), is_guarded=strict)
+    return evaluate_condition(f"{{{{ {full(when)} }}}}", known)
 
 
 GUESSES = {

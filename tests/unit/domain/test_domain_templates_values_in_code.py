@@ -76,7 +76,7 @@ def test_arguments_take_any_value(command):
 
 
 @pytest.mark.parametrize(
-    ("command", "value", "warnings"),
+    ("command", "value", "doubts"),
     [
         ("bash -c 'echo \"VALUE\"'", "O'Hara; sons", 0),
         ("psql -c \"SELECT 'VALUE'\"", "New York", 0),
@@ -87,14 +87,22 @@ def test_arguments_take_any_value(command):
         ("psql -c \"SELECT 'VALUE'\"", "a\\", 1),
         ("psql -c \"COPY t TO PROGRAM 'VALUE'\"", "a & b", 1),
         ("bash -c 'find VALUE'", ". -delete", 1),
-        ("bash -c VALUE", "a; b", 1),
-        ("ssh host 'cd /; VALUE'", "reboot", 1),
+        ("bash -c VALUE", "a; b", 0),
+        ("ssh host 'cd /; VALUE'", "uptime", 0),
+        ("python -c \"print('VALUE')\"", "a?b=(1)&c=$5", 0),
+        ("python -c \"print(f'VALUE')\"", "{a}", 1),
+        ("python -c \"import os; os.system('ls VALUE')\"", "a & b", 1),
+        ("python -c 'x = VALUE'", "True", 0),
+        ("python -c 'x = VALUE'", "[1, 2]", 0),
+        ("sed 's/a/VALUE/' rows", "O'Neil (EU)", 0),
+        ("sed 's/a/VALUE/' rows", "R&D", 1),
+        ("sed 's|a|VALUE|' rows", "a|b", 1),
         ("psql -c 'DELETE FROM t WHERE id = VALUE'", "id", 1),
         ("ruby -e 'puts \"VALUE\"'", "#{6*7}", 1),
     ],
 )
-def test_doubtful_values_get_a_warning(command, value, warnings):
-    assert len(check(command, value)) == warnings
+def test_doubtful_values_are_reported(command, value, doubts):
+    assert len(check(command, value)) == doubts
 
 
 def test_a_value_is_followed_through_several_programs():

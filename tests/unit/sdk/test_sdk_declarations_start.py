@@ -90,9 +90,7 @@ def test_what_is_not_kept_gives_a_warning() -> None:
         return [shell("true"), (each for each in "ab")]
 
     traced = odd.trace()
-    assert traced.problems == ()
-    assert traced.workflow.returns is None
-    assert "what this function returns is not kept" in str(traced.notes[0])
+    assert "what this function returns can't be kept" in str(traced.problems[0])
 
 
 FILE = """
@@ -252,15 +250,12 @@ def test_a_workflow_returns_more_results_than_one_task_can_name() -> None:
     assert repr(run.outputs["result"]) == repr((numbers, {"by number": dict(enumerate(numbers))}))
 
 
-def test_a_workflow_that_returns_too_much_stays_valid() -> None:
+def test_a_workflow_that_returns_too_much_is_refused() -> None:
     @workflow
     def wide() -> Any:
         return [shell("true"), "x" * 40_000]
 
-    traced = wide.trace()
-    assert traced.problems == ()
-    assert len(traced.workflow.tasks) == 1
-    assert "too many parts" in traced.workflow.warnings[0]
+    assert "too many parts" in wide.trace().problems[0].message
 
 
 @dataclass

@@ -29,7 +29,12 @@ def flaky(fails: int) -> list[int]:
 async def later(found: list[int], day: str) -> dict[str, Any]:
     about = context()
     assert about.tick.tzinfo is not None
-    return {"same": found is TRIES, "day": day, "task": about.task, "params": about.params}
+    return {
+        "same": found is globals()["TRIES"],
+        "day": day,
+        "task": about.task,
+        "params": about.params,
+    }
 
 
 @workflow(on_failure="continue")

@@ -4,8 +4,9 @@ import collections
 
 import pytest
 
-from grampus.domain.templates.references import WARN
+from grampus.domain.templates.references import WARN, TemplateError
 from grampus.domain.templates.template import render
+from grampus.errors import InvalidInput
 from tests.support.differential.running import imported
 
 PROGRAM = """
@@ -55,11 +56,16 @@ def test_an_argument_keeps_its_type(tmp_path, hint, call):
         ("'abc' | int", "0", 1),
         ("'1,5' | float", "0.0", 1),
         ("['1', ''] | map('int') | sum", "1", 1),
+        ("'21' * 2", "2121", 1),
+        ("['9', '10'] | max", "9", 1),
+        ("['9', '10'] | min", "10", 1),
+        ("['9', '10'] | sort | first", "10", 1),
+        ("['08', '10'] | sort(reverse=true) | first ~ ['a', '1'] | max ~ '0' * 2", "10a00", 0),
         ("'abc' | int(0)", "0", 0),
         ("'0' | int + 'ff' | int(base=16) + '2.5' | int", "257", 0),
     ],
 )
-def test_a_template_warns_when_it_invents_a_zero(expression, text, count):
+def test_a_template_reports_a_bad_value(expression, text, count):
     warnings = []
     assert render(f"{{{{ {expression} }}}}", {WARN: warnings.append}, quote=True) == text
     assert len(warnings) == count
@@ -125,22 +131,24 @@ def test_a_value_of_a_library_keeps_its_type(tmp_path, value, call):
 
 
 @pytest.mark.parametrize(
-    ("call", "hint", "expected", "warns"),
+    ("call", "hint", "expected"),
     [
-        ("show(two() * np.arange(2))", "", "array([0, 2])", False),
-        ("show(np.arange(2))", ": np.ndarray", "array([0, 1])", False),
-        ("show(np.arange(2))", ": list[int]", "[0, 1]", False),
-        ("show(np.ma.array([0, 1]))", "", "[0, 1]", True),
-        ("show(np.int64(1))", "", "1", False),
+        ("show(two() * np.arange(2))", "", "array([0, 2])"),
+        ("show(np.arange(2))", ": np.ndarray", "array([0, 1])"),
+        ("show(np.arange(2))", ": list[int]", "[0, 1]"),
+        ("show(np.int64(1))", "", "1"),
     ],
 )
-def test_an_array_becomes_a_list_only_on_request_or_with_a_warning(
-    tmp_path, call, hint, expected, warns
-):
-    found, warnings = run_with_arrays(tmp_path, call, hint)
-    assert (found, ".tolist()" in warnings) == (expected, warns)
+def test_an_array_becomes_a_list_only_on_request(tmp_path, call, hint, expected):
+    assert run_with_arrays(tmp_path, call, hint) == (expected, "")
 
 
-def test_a_local_run_lists_an_invented_zero(tmp_path):
-    _, warnings = run_with_arrays(tmp_path, """shell("echo {{ 'abc' | int }}", name="a")""")
-    assert "`| int` replaced a value" in warnings
+@pytest.mark.parametrize("call", ["show(np.ma.array([0, 1]))", "show(two() * pd.Series([1]))"])
+def test_an_array_that_would_lose_its_type_is_refused(tmp_path, call):
+    with pytest.raises(InvalidInput, match="Create it in a task"):
+        run_with_arrays(tmp_path, call)
+
+
+def test_a_local_run_invents_no_zero(tmp_path):
+    with pytest.raises(TemplateError, match="isn't a number"):
+        run_with_arrays(tmp_path, """shell("echo {{ '1,234' | int }}", name="a")""")

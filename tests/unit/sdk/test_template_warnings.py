@@ -34,7 +34,7 @@ def w(day: int = template("{{ VALUE }}")):
     ids=["yaml", "python"],
 )
 @pytest.mark.parametrize(
-    ("value", "warns"),
+    ("value", "is_refused"),
     [
         ("tick.date | int", True),
         ("[tick.date] | map('float') | first | int", True),
@@ -42,11 +42,14 @@ def w(day: int = template("{{ VALUE }}")):
         ("tick.date | replace('-', '') | int", False),
     ],
 )
-def test_publishing_warns_about_templates_of_the_tick(tmp_path, name, text, fields, value, warns):
+def test_publishing_checks_templates_of_the_tick(tmp_path, name, text, fields, value, is_refused):
     (tmp_path / name).write_text(text.replace("VALUE", value))
-    [loaded] = load(tmp_path / name)
-    assert [note.field for note in loaded.notes] == fields * warns
-    assert all(note.line and "with 0" in note.message for note in loaded.notes)
+    if is_refused:
+        with pytest.raises(InvalidInput, match="isn't a number") as raised:
+            load(tmp_path / name)
+        assert [each.field for each in raised.value.problems if each.line] == fields
+    else:
+        assert not load(tmp_path / name)[0].notes
 
 
 TEXT, TICK = "{{ tick.date }}", "2026-11-05"

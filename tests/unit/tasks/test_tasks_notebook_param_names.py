@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from grampus.tasks.notebook.param_names import doubts, read_params
+from grampus.tasks.notebook.param_names import read_params
 
 
 def notebook(*sources: str | list[str], tag: str = "parameters", **metadata: Any) -> bytes:
@@ -55,11 +55,3 @@ def test_the_cell_of_an_earlier_run_does_not_count() -> None:
 @pytest.mark.parametrize("content", [b"", b"\xff", b"[]", b'{"worksheets": []}', b'{"cells": [1]}'])
 def test_what_is_no_notebook_is_not_judged(content: bytes) -> None:
     assert read_params(content) is None
-
-
-def test_doubts() -> None:
-    assert doubts("rows = 2", ["rows"]) == []
-    (text,) = doubts("rows = 2", ["row"])
-    assert text.endswith("does not have the param row (did you mean `rows`?)")
-    assert len(doubts(None, ["a", "b"])) == 1
-    assert doubts(None, []) == []

@@ -34,6 +34,7 @@ from grampus.system.file_times import UNMODIFIED_MTIME_NS
 from grampus.tasks import secret_values
 from grampus.tasks.dynamic.arguments import OwnFolders, encode_arguments
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.reports import run_warnings
 from grampus.tasks.results.output import MalformedOutput, read_output
 from grampus.tasks.results.result_writer import write_result
 from grampus.tasks.spec import Spec
@@ -147,9 +148,12 @@ def test_a_file_that_cannot_travel_is_named(store, monkeypatch, make):
     assert OUTPUT_NOT_KEPT in failure.value.names
 
 
-def test_a_lazy_frame_is_refused_in_a_project(store, monkeypatch, tmp_path):
+def test_a_lazy_frame_is_refused(store, monkeypatch, tmp_path):
     result = {"rows": type("LazyFrame", (), {"__module__": "polars.lazyframe.frame"})()}
     monkeypatch.setenv("GRAMPUS_METRICS", str(tmp_path / "metrics"))
+    with pytest.raises(TaskFailure, match=r"call \.collect"):
+        refuse_lazy(type(result["rows"]))
+    monkeypatch.setattr(run_warnings, "is_guarded", False)
     refuse_lazy(type(result["rows"]))
     assert "call .collect" in (tmp_path / "metrics").read_text()
     monkeypatch.setenv(IMPORT_PATH, ".")
@@ -299,14 +303,13 @@ def test_the_preview_says_where_an_outside_path_leads(store):
     assert text == "[<path /data/day=1/part>, <path made>]"
 
 
-def test_a_temporary_folder_of_another_machine_is_a_warning(store, capsys):
+def test_a_temporary_folder_of_another_machine_is_refused(store, capsys):
     with tempfile.TemporaryDirectory() as folder:
         path = store({"parts": Path(folder), "planned": Path(folder, "later")})
         load(path)
         assert capsys.readouterr().err == ""
-    load(path)
-    (warning,) = capsys.readouterr().err.splitlines()
-    assert f"the path {folder}, which doesn't exist here" in warning
+    with pytest.raises(TaskFailure, match=f"the path {folder}, which doesn't exist here"):
+        load(path)
 
 
 def test_a_relative_path_into_the_bundle_stays_a_plain_path(store):

@@ -2,7 +2,7 @@
 
 These files often come from PyYAML, Hydra or `json`, which know more booleans and numbers than
 workflow files do. Rule: a declared type decides. Without one, `no` may be false or a country, so
-it stays text and gets a warning.
+it is refused.
 """
 
 from __future__ import annotations
@@ -99,27 +99,28 @@ def _is_quoted(node: Scalar) -> bool:
     return bool(style) or (event is not None and event.tag == f"{_TAG}str")
 
 
-def resolve_words(declared: Declared, value: Any, warn: Callable[[str, int], None]) -> Any:
-    """Returns a plain value, which may still violate its type. `warn` gets a text and its line."""
+def resolve_words(declared: Declared, value: Any, refuse: Callable[[str, int], None]) -> Any:
+    """Returns a plain value, which may violate its type. `refuse` gets a text and its line."""
     if isinstance(value, Word):
         found = _resolve_word(declared, value)
         if text := _difference(declared, value, found):
-            warn(text, value.line)
+            refuse(text, value.line)
         return found
     if isinstance(value, list):
         declared = _option_for("list", declared)
-        return [resolve_words(_part(declared, at), each, warn) for at, each in enumerate(value)]
+        return [resolve_words(_part(declared, at), each, refuse) for at, each in enumerate(value)]
     if isinstance(value, dict):
         declared = _option_for("dict", declared)
         for key in () if declared.fields else value:
             if isinstance(key, _Key) and not isinstance(Word(key, key.line).elsewhere(), str):
-                warn(
-                    f'the key `{key}` is passed as the string "{key}", because params are JSON.'
+                refuse(
+                    f'the key `{key}` would be the string "{key}", because params are JSON.'
                     " Put it in quotes, and convert it in the task if it needs another type",
                     key.line,
                 )
         return {
-            str(key): resolve_words(_part(declared, key), each, warn) for key, each in value.items()
+            str(key): resolve_words(_part(declared, key), each, refuse)
+            for key, each in value.items()
         }
     return _as_whole(declared, value)
 
@@ -169,7 +170,7 @@ def _fits(declared: Declared, value: Any) -> bool:
 
 
 def _difference(declared: Declared, word: Word, found: Any) -> str:
-    """Returns a warning if the word may stand for something other than `found`."""
+    """Returns a refusal if the word may stand for something other than `found`."""
     other = word.elsewhere()
     if isinstance(other, str) or other == found or not _fits(declared, found):
         return ""
@@ -177,7 +178,7 @@ def _difference(declared: Declared, word: Word, found: Any) -> str:
     if declared.choices or kinds.isdisjoint(("json", "bool", "int", "float")):
         return ""
     ours, theirs = json.dumps(found), json.dumps(other)
-    text = f"`{word.text}` is passed as {'the string ' * isinstance(found, str)}{ours}"
+    text = f"`{word.text}` would be passed as {'the string ' * isinstance(found, str)}{ours}"
     if isinstance(other, float) and not math.isfinite(other):
         return (
             f'{text}, because params only hold finite numbers. Write "{other}" in quotes, and'

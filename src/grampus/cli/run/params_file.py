@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
 
-from grampus.cli.output import note
 from grampus.errors import InvalidInput, Problem, UsageError
 
 if TYPE_CHECKING:
@@ -15,7 +14,7 @@ if TYPE_CHECKING:
 
 #: Well above the limit for the params themselves, which leaves room for comments and indentation.
 _SIZE_LIMIT = 1024 * 1024
-_MAX_WARNINGS = 10
+_MAX_PROBLEMS = 10
 
 ParamsFiles = Annotated[
     list[str] | None,
@@ -39,23 +38,21 @@ class FileValue(NamedTuple):
     written: str | None = None
 
     def for_param(self, param: Param) -> Any:
-        """Prints warnings about words that may mean something else. Raises ValueError."""
+        """Raises ValueError, and InvalidInput for words that may mean something else."""
         from grampus.cli.run.file_words import resolve_words
         from grampus.domain.schedules.schedule_params import convert_value
 
         is_text = param.type in ("str", "decimal") and not param.any_of
         if is_text and self.written is not None:
             return convert_value(param, self.written)
-        warnings: list[Problem] = []
+        doubts: list[Problem] = []
 
-        def warn(text: str, line: int) -> None:
-            warnings.append(Problem(text, self.file, line, param.name))
+        def refuse(text: str, line: int) -> None:
+            doubts.append(Problem(text, self.file, line, param.name))
 
-        value = convert_value(param, resolve_words(param, self.value, warn))
-        for warning in warnings[:_MAX_WARNINGS]:
-            note(f"warning: {warning}")
-        if more := len(warnings[_MAX_WARNINGS:]):
-            note(f"warning: {self.file}: {param.name} has {more:,} more such words")
+        value = convert_value(param, resolve_words(param, self.value, refuse))
+        if doubts:
+            raise InvalidInput(doubts[:_MAX_PROBLEMS])
         return value
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Literal
 
 import msgspec
@@ -20,7 +20,7 @@ from grampus.domain.scalars.database_values import TYPES, encode_marked, read_ta
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.templates.ended_task import EndedTask
 from grampus.domain.templates.expressions.comparison import strict_types
-from grampus.domain.templates.references import ITEM, STRICT, WARN, TemplateError
+from grampus.domain.templates.references import ITEM, STRICT, WARN, TemplateError, refuse
 from grampus.domain.templates.template import evaluate, tick_scope
 from grampus.domain.templates.value_text import json_of, to_plain
 from grampus.domain.values.references import Reference
@@ -59,6 +59,12 @@ class Scope(Struct, frozen=True):
     #: The blobs of those `outputs` to which the large elements of a list should refer.
     blobs: dict[str, Reference] = {}
     tick_covered: int | None = None
+    #: `Invocation.is_guarded`
+    is_guarded: bool = True
+
+    def reporter(self, warnings: list[str]) -> Callable[[str], None]:
+        """Returns the value for `WARN`."""
+        return refuse if self.is_guarded else warnings.append
 
     def values(self, reader: OutlineReader | None = None) -> dict[str, Any]:
         """Raises TemplateError if an outline is invalid."""
@@ -99,7 +105,7 @@ def evaluate_condition(when: str, scope: Scope) -> Condition:
     """Evaluates the expression `when`, and returns its result."""
     warnings: list[str] = []
     try:
-        values = {**scope.values(), WARN: warnings.append}
+        values = {**scope.values(), WARN: scope.reporter(warnings)}
         if scope.strict:
             values[STRICT] = "whole"
         with strict_types():
@@ -167,7 +173,7 @@ def evaluate_list(
     reader = OutlineReader(restores=typed, outlines=outlined)
     warnings = list[str]()
     try:
-        elements = evaluate(value, {**scope.values(reader), WARN: warnings.append})
+        elements = evaluate(value, {**scope.values(reader), WARN: scope.reporter(warnings)})
         found = _list_of(elements, scope, reader if typed else None, batch)
     except (TemplateError, InvalidInput, ValueError) as error:
         return ItemList(None, storable_reason(f"map: {error}"))

@@ -39,7 +39,7 @@ def name_partitions(task: Task, scope: Scope) -> NamedPartitions:
     """The list of a `map` has to be valid."""
     warnings: list[str] = []
     try:
-        values = {**scope.values(OutlineReader()), WARN: warnings.append}
+        values = {**scope.values(OutlineReader()), WARN: scope.reporter(warnings)}
         if task.map is None:
             rows = [_encode(render_selectors(task, values))]
         else:

@@ -29,7 +29,9 @@ def render_question(text: str, scope: Scope) -> Condition:
     """Returns `go` with the question as the reason, or `fail`."""
     warnings: list[str] = []
     try:
-        found = render(text, {**scope.values(), WARN: warnings.append}, quote=False).strip()
+        found = render(
+            text, {**scope.values(), WARN: scope.reporter(warnings)}, quote=False
+        ).strip()
     except (TemplateError, InvalidInput, ValueError) as error:
         return Condition("fail", storable_reason(f"approve.text: {error}"))
     if len(found) > MAX_QUESTION:

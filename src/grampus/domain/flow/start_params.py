@@ -67,7 +67,7 @@ def evaluate_start(
     element of the list for which the run starts, or nothing."""
     warnings = list[str]()
     try:
-        values = {**scope.values(OutlineReader(names_classes=True)), WARN: warnings.append}
+        values = {**scope.values(OutlineReader(names_classes=True)), WARN: scope.reporter(warnings)}
         for name in values["tasks"].keys() & scope.tagged:  # Params are plain JSON.
             values["tasks"][name]["output"] = without_types(values["tasks"][name]["output"])
         if item:

@@ -21,7 +21,7 @@ from grampus.domain.schedules.event_request import EventRequest
 from grampus.domain.schedules.missing_fields import explain_error
 from grampus.domain.schedules.schedule_params import check_start_template, start_params
 from grampus.domain.schedules.tick_rules import overlap_of
-from grampus.domain.templates.references import STRICT, WARN, TemplateError, to_text
+from grampus.domain.templates.references import STRICT, WARN, TemplateError, refuse, to_text
 from grampus.domain.templates.template import evaluate, is_template, tick_scope
 from grampus.domain.workflow import Param, Schedule
 from grampus.errors import InvalidInput, Problem
@@ -93,13 +93,14 @@ def decide_start(
     event: Any,
     at: int,
     request: EventRequest | None = None,
+    is_guarded: bool = True,
 ) -> EventStart:
     """Returns the effect of an event that was published at the wall time `at` (ms), with the params
     of the run."""
     scope = {"event": event, "tick": tick_scope(at, schedule.tz)}
     scope |= (request or EventRequest()).scope()
     warnings: list[str] = []
-    scope[WARN] = warnings.append
+    scope[WARN] = refuse if is_guarded else warnings.append
     if schedule.strict:
         scope[STRICT] = "parts"
     # An event that fails still holds back its group, and one that is filtered out needs none.

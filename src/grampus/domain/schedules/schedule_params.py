@@ -14,7 +14,7 @@ from grampus.domain.params import parse_text, resolve_params
 from grampus.domain.scalars.suggestions import did_you_mean, list_names
 from grampus.domain.schedules.event_request import REQUEST_ROOTS
 from grampus.domain.schedules.missing_fields import explain_error
-from grampus.domain.templates.references import WARN, TemplateError, to_text
+from grampus.domain.templates.references import WARN, TemplateError, refuse, to_text
 from grampus.domain.templates.template import evaluate, is_template, texts_in
 from grampus.domain.workflow import Param, Schedule
 from grampus.errors import Problem
@@ -88,8 +88,9 @@ def start_params(
 
 def _naming(name: str, scope: Mapping[str, Any]) -> Mapping[str, Any]:
     """Returns a scope whose warnings name the param."""
-    warn = scope.get(WARN)
-    return {**scope, WARN: lambda text: warn(f"params.{name}: {text}")} if warn else scope
+    if (warn := scope.get(WARN)) is None or warn is refuse:
+        return scope
+    return {**scope, WARN: lambda text: warn(f"params.{name}: {text}")}
 
 
 def convert_value(param: Param, value: Any) -> Any:

@@ -6,7 +6,7 @@ Both parsers of templates use it: `template` for plain references, `jinja` for e
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Literal
+from typing import Literal, NoReturn
 
 from msgspec import Struct
 
@@ -38,7 +38,8 @@ EVENT_ADVICE = (
 #: Key of a scope whose templates have strict conditions (`expressions.strict_conditions`). Its
 #: value says whether the `whole` template is a condition, or only `parts` of it can be.
 STRICT = "strict conditions"
-#: Key of the function in a scope that adds a warning to the run.
+#: Key of the function in a scope that is told about a bad value. It is `refuse`, unless the version
+#: was published before the upgrade: then it adds a warning to the run.
 WARN = "add warning"
 Strictness = Literal["whole", "parts"]
 #: Maximum length of a rendered text, in characters.
@@ -279,3 +280,7 @@ def to_text(value: object) -> str:
         return text_of(value)
     except UnwritableError as error:
         raise TemplateError(str(error)) from None
+
+
+def refuse(text: str) -> NoReturn:
+    raise TemplateError(text)

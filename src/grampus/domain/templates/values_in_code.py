@@ -2,7 +2,8 @@
 
 Quoting protects a value only from the task's own shell. In `bash -c 'echo {{ params.name }}'`, a
 second shell reads it without those quotes. Such a value may pass if it is plain data where it
-stands, and is refused if it has the syntax of code. In between, the run gets a warning.
+stands, and is refused if it has the syntax of code. In between, it would be split or read as a
+name. That is refused too, but only warned about in a version that was published before the upgrade.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from typing import Any, Literal, NamedTuple
 
-from grampus.domain.templates.code_arguments import PREFIX, PROGRAM_NAME, Code, find_code
+from grampus.domain.templates.code_arguments import PROGRAM_NAME, Code, find_code
 from grampus.domain.templates.marks import is_template
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.shell_commands import (
@@ -26,6 +27,7 @@ from grampus.domain.templates.shell_commands import (
 from grampus.domain.templates.template import render_placeholders
 
 ADVICE = "pass it in `env:` or as an argument, and let that code read it from there"
+_CURES = f"{ADVICE}. If you mean it as code, write `| raw`"
 #: Characters that mean nothing to a shell that runs a script. `#` begins a comment only as a word.
 _PLAIN = r"[A-Za-z0-9_@%+=:,./^-]|[^\x00-\x9f]|(?<=\w)[#!]"
 _WORD = re.compile(rf"(?:{_PLAIN})*")
@@ -33,6 +35,9 @@ _WORDS = re.compile(rf"(?:{_PLAIN}|[ *?~\[\]])*")
 _SQL_CLIENTS = ("psql", "mysql", "mariadb", "sqlite3", "duckdb", "trino")
 _SQL_STATEMENT = re.compile(r"\s*(?:select|insert|update|delete|with)\b[^;]*;?\s*", re.IGNORECASE)
 _NUMBERS = re.compile(r"-?[\d.]+(?:e[-+]?\d+)?(?:(?:, ?|-)\d+)*|true|false")
+_CONSTANTS = ("True", "False", "None", "null", "NULL")
+#: Code that may hand one of its strings to a shell, or run it.
+_RUNS_TEXT = re.compile(r"system|popen|subprocess|exec|eval|program|spawn|[`|]", re.IGNORECASE)
 _COMPARISON = re.compile(r"[=<>]\s*\Z")
 _STRINGS = re.compile(r"""'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*["]""", re.DOTALL)
 _VARIABLE = re.compile(EXPANDED + r"(?:(\w+)|\{(\w+)\})")
@@ -50,7 +55,7 @@ class Use(NamedTuple):
 
 
 def check_values(command: str, scope: Mapping[str, Any]) -> list[str]:
-    """Returns the warnings about the values of a command. Raises TemplateError if one would run."""
+    """Describes the doubtful values of a command. Raises TemplateError if one would run."""
     if not _names_program(command):
         return []
     warnings = []
@@ -59,7 +64,7 @@ def check_values(command: str, scope: Mapping[str, Any]) -> list[str]:
         if use.verdict == "code":
             raise TemplateError(f"{use.program} would read {_shown(use.value)} as code: {ADVICE}")
         if use.verdict == "doubt":
-            warnings.append(f"{use.program} got {_shown(use.value)} as part of its code: {ADVICE}")
+            warnings.append(f"{use.program} gets {_shown(use.value)} as part of its code: {_CURES}")
     return list(dict.fromkeys(warnings))
 
 
@@ -102,21 +107,15 @@ def _expand(text: str, assigned: dict[str, str]) -> str:
 
 def _in_shell(code: Code, depth: int) -> Iterator[Use]:
     parsed = ShellCommands(code.text)
-    programs = "".join(
-        next((word for word in command.words if not PREFIX.fullmatch(word)), "")
-        for command in parsed.commands
-    )
     for found in PLACEHOLDER.finditer(code.text):
         value, quote = value_of(found), parsed.quotes.get(found.start())
         verdict: Verdict
         if found[0] == code.text.strip():
-            verdict = "doubt"  # The author means it to be a command.
+            verdict = "data"  # The author means it to be a command.
         elif quote:
             verdict = "code" if set(value) & set("'" if quote == "'" else '"$`\\') else "data"
         else:
             verdict = "data" if _WORD.fullmatch(value) else _doubt_if(_WORDS.fullmatch(value))
-        if verdict == "data" and found[0] in programs and not _NUMBERS.fullmatch(value):
-            verdict = "doubt"
         yield Use(code.program, value, verdict)
     if depth < _MAX_DEPTH:
         yield from _uses_in(parsed, depth + 1)
@@ -133,24 +132,31 @@ def _in_other_language(code: Code) -> Iterator[Use]:
         value, at = value_of(found), found.start()
         verdict: Verdict
         if found[0] == code.text.strip():
-            verdict = "doubt"
+            verdict = "data"
         elif code.program == "sed":
-            is_plain = _WORDS.fullmatch(value) and not set(value) & set(code.text[:2]) & set(
-                "/,:@%"
-            )
+            is_plain = set(value).isdisjoint({*"&\\;\n", *set(code.text[:2]) & set("/,:@%|#!")})
             verdict = "data" if is_plain else _doubt_if(not set(value) & set(";\n"))
         elif at in quotes and is_sql and not set(value) & {quotes[at], "\\"}:
             verdict = "data"
         elif at in quotes:
-            # Some languages run what is in a string, such as "#{…}" or the argument of `system`.
-            verdict = "data" if _WORDS.fullmatch(value) else _doubt_if(quotes[at] not in value)
-        elif _NUMBERS.fullmatch(value):
+            is_plain = _WORDS.fullmatch(value) or _is_plain_string(code, value, quotes[at])
+            verdict = "data" if is_plain else _doubt_if(quotes[at] not in value)
+        elif _NUMBERS.fullmatch(value) or value in _CONSTANTS or _is_json(value):
             verdict = "data"
         elif re.fullmatch(r"[\w.]*", value):  # A table is fine, but `id = id` matches every row.
             verdict = "doubt" if _COMPARISON.search(code.text[max(at - 20, 0) : at]) else "data"
         else:
-            verdict = _doubt_if(_WORD.fullmatch(value.replace(", ", ",")) or _is_json(value))
+            verdict = _doubt_if(_WORD.fullmatch(value.replace(", ", ",")))
         yield Use(code.program, value, verdict)
+
+
+def _is_plain_string(code: Code, value: str, quote: str) -> bool:
+    """Some languages run what is in a string, such as "#{…}" or the argument of `system`."""
+    if _RUNS_TEXT.search(PLACEHOLDER.sub("", code.text)):
+        return False
+    is_literal = code.program in _SQL_CLIENTS or code.program.startswith("python")
+    interpolates = re.search(r"\b[fF]r?['\"]", code.text) if is_literal else quote == '"'
+    return set(value).isdisjoint(quote + "\\\n" + ("${" if interpolates else ""))
 
 
 def _doubt_if(may_be_data: object) -> Verdict:

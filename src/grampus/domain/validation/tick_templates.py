@@ -1,4 +1,4 @@
-"""Warns when you publish a template that only uses `tick`, and loses a value with `| int`."""
+"""Refuses a template that only uses `tick`, and loses a value with `| int`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from grampus.domain.workflow import Workflow
 from grampus.errors import Problem
 
 
-def tick_warnings(workflow: Workflow) -> Iterator[Problem]:
+def tick_problems(workflow: Workflow) -> Iterator[Problem]:
     """Covers the defaults of params, and the params of schedules. What an event gives is only
     known when it arrives, so its run gets the warning."""
     templates = [(f"params.{param.name}", param.default) for param in workflow.params]

@@ -17,6 +17,10 @@ THOROUGH_CALLS = 100
 MAX_ENCODED_BYTES = 2_000
 #: The file in a command's scratch folder that lists what the command must not change.
 WATCHED_FILES = "used-later.json"
+#: Begins the path of a use that isn't about an argument. A module and a global's name follow.
+GLOBAL = "[global]"
+#: Begins the reason of a task that has failed one of these checks. No `except` may handle that.
+DIFFERS = "the result would differ from plain Python: "
 OTHER_ELEMENT, CALLER = "another element of the map", "the caller of the workflow"
 
 
@@ -25,12 +29,16 @@ class LaterUse(Struct, frozen=True, array_like=True):
     path: Steps
     #: The steps from that object to what is used.
     part: Steps
-    #: Who uses it, as the subject of a sentence.
+    #: Who uses it, as the subject of a sentence. For a global, this is the whole message.
     user: str
     #: False if the use may be correct, provided that the task returns the changed object.
     is_certain: bool = True
     #: True if the check reads less of a large value, because there are many calls.
     is_brief: bool = False
+
+    @property
+    def is_global(self) -> bool:
+        return self.path[:1] == (GLOBAL,)
 
 
 def encode_uses(uses: Iterable[LaterUse]) -> bytes:

@@ -8,12 +8,15 @@ from typing import Any
 from msgspec import Struct
 
 from grampus.domain.schedules.event_schedule import HOOK_TOPICS
+from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.workflow import Param, Schedule
 from grampus.errors import Compacted
 from grampus.ledger.apply_versions import (
+    GUARD_VERSION,
     HELD_USER_VERSION,
 )
 from grampus.ledger.runs.apply.workflows.kept_ticks import find_event
+from grampus.ledger.runs.earlier_versions import is_earlier_version
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -48,6 +51,8 @@ class WaitingEvent(Struct, frozen=True):
     data: bytes
     #: An `EventRequest` as JSON, or empty.
     request: bytes = b""
+    #: `Invocation.is_guarded`
+    is_guarded: bool = True
 
 
 def _select_hooks(queries: RunQueries) -> str:
@@ -104,8 +109,13 @@ def next_events(queries: RunQueries, schedule: str, limit: int) -> list[WaitingE
             " topic_event t ON t.revision = e.event WHERE e.schedule = ? ORDER BY e.event LIMIT ?",
             (schedule, limit),
         )
+        is_guarded = queries.has_version(GUARD_VERSION) and not is_earlier_version(
+            db, workflow_of(schedule), view.version
+        )
+        known = schedule, view.version, view.schedule, view.params
         return [
-            WaitingEvent(schedule, view.version, view.schedule, view.params, *row) for row in rows
+            WaitingEvent(*known, event, at, data, request, is_guarded)
+            for event, at, data, request in rows
         ]
 
 

@@ -149,6 +149,7 @@ class EventDriver:
             msgspec.Raw(unpack_event(event.data)),
             event.received,
             msgspec.json.decode(event.request or b"{}", type=EventRequest),
+            event.is_guarded,
         )
         try:
             start = await self._evaluator.ask(question, EventStart)

@@ -20,6 +20,7 @@ from grampus.domain.flow.start_params import (
 )
 from grampus.domain.flow.workflow_calls import PASSED, publish_together, too_large_to_show
 from grampus.domain.templates.template import references_in
+from grampus.domain.values.later_use import DIFFERS
 from grampus.domain.workflow import StartWorkflow
 from grampus.ledger.runs.commands import COMMAND_LIMIT, Command
 from grampus.ledger.runs.flow_commands import DecideTasks, Decision, NewRun
@@ -87,10 +88,13 @@ async def decide_start(evaluator: Evaluator, work: OpenWork, scope: Scope) -> De
         if newest.start is not None and not newest.reason:
             return newest
     if work.is_replaced:
-        warnings.append(
-            f"calls v{work.bound.version} of {action.name}, because the newest version was"
-            f" published on its own and can't take these arguments. {_together(work, action)}"
+        text = (
+            f"the newest version of {action.name} was published on its own and can't take these"
+            f" arguments, so only v{work.bound.version} could run. {_together(work, action)}"
         )
+        if work.is_guarded:
+            return Decision(*key, "fail", text)
+        warnings.append(text)
     found = await _evaluate(evaluator, work, action, scope, work.bound)
     if found.params is None:
         return Decision(*key, "fail", found.reason)
@@ -99,6 +103,8 @@ async def decide_start(evaluator: Evaluator, work: OpenWork, scope: Scope) -> De
     if found.changed:
         advice = "Correct the param's annotation, or pass a whole result"
         warnings.append(f"{_describe_changes(action, found)}. {advice}")
+        if work.is_guarded:
+            return Decision(*key, "fail", DIFFERS + warnings[-1])
     params = msgspec.json.encode({**found.params, PASSED: work.bound.passed})
     return Decision(*key, "go", ". ".join(warnings), start=NewRun(work.bound.version, params))
 
@@ -116,6 +122,8 @@ async def _start_newest(
     warning = found.reason
     if action.call and found.changed:
         warning = f"{_describe_changes(action, found)}. {_together(work, action)}"
+        if work.is_guarded:
+            return Decision(*key, "fail", DIFFERS + warning)
     start = NewRun(work.started.version, msgspec.json.encode(found.params))
     return Decision(*key, "go", warning, start=start)
 

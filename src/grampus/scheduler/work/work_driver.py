@@ -406,7 +406,7 @@ class WorkDriver:
         return Scope(
             work.run, work.workflow, work.version, msgspec.Raw(work.params), work.tick, work.tz,
             work.states, outputs | tagged, work.tick_start, work.task.strict, outlined,
-            tuple(tagged), tick_covered=work.tick_covered,
+            tuple(tagged), tick_covered=work.tick_covered, is_guarded=work.is_guarded,
         )  # fmt: skip
 
     async def _outputs_of(self, work: OpenWork, limit: int) -> dict[str, msgspec.Raw]:

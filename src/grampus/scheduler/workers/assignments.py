@@ -299,7 +299,7 @@ class AssignmentBuilder:
             api = self._contexts.make_access(order.run, order.token, self._knows_users())
         read_results, read_files = self._readers(run)
         later_uses = b""
-        if may_lose_changes(task, inputs.values()):
+        if may_lose_changes(run.graph.workflow, task, inputs.values()):
             later_uses = self._later_uses.find(order.run, run.version, run.graph, order.index)
         file_dates = None
         if workflow.bundle is not None:

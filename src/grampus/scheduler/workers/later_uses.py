@@ -8,7 +8,7 @@ from grampus.domain.flow.elements import element_number
 from grampus.domain.later_uses import find_later_uses
 from grampus.domain.run import Value
 from grampus.domain.values.later_use import decode_uses, uses_for_call
-from grampus.domain.workflow import Python, Shell, Task
+from grampus.domain.workflow import Python, Shell, Task, Workflow
 from grampus.ledger.calls.queries import read_later_uses
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -16,7 +16,9 @@ from grampus.ledger.runs.queries.queries import RunQueries
 _MAX_CACHED = 1_000
 
 
-def may_lose_changes(task: Task, inputs: Iterable[Value]) -> bool:
+def may_lose_changes(workflow: Workflow, task: Task, inputs: Iterable[Value]) -> bool:
+    if task.name in workflow.later_uses:
+        return True
     if isinstance(task.action, Shell):  # Only pickles carry files.
         return any(each.encoding == "pickle" for each in inputs)
     return isinstance(task.action, Python) and bool(task.action.args or task.dynamic)

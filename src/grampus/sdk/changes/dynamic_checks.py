@@ -12,6 +12,7 @@ from typing import Any
 
 from grampus.domain.values.later_use import (
     CALLER,
+    DIFFERS,
     OTHER_ELEMENT,
     THOROUGH_CALLS,
     LaterUse,
@@ -21,6 +22,8 @@ from grampus.domain.values.later_use import (
 )
 from grampus.sdk.changes.live_arguments import Held, held_by_frames, uses_of
 from grampus.sdk.changes.shared_state import SharedState
+from grampus.sdk.dynamic.current import Given, current_caller
+from grampus.sdk.tracing.target import Target
 from grampus.tasks.changes.arguments import by_name, watch
 from grampus.tasks.changes.checks import OncePerTopic
 from grampus.tasks.changes.objects import SCALARS, best_effort
@@ -32,11 +35,17 @@ _SECONDS, _SECONDS_PER_CALL = 1.0, 0.0002
 
 class DynamicChecks:
     def __init__(
-        self, function: object, root: Path, by_caller: bytes, warn: Callable[[str], object]
+        self,
+        function: object,
+        root: Path,
+        by_caller: bytes,
+        warn: Callable[[str], object],
+        is_guarded: bool = True,
     ) -> None:
-        """`root` has the workflow's files. `by_caller` are the later uses of its params."""
-        self._function = function
-        self._state = SharedState(function, root, warn)
+        """`root` has the workflow's files. `by_caller` are the later uses of its params. A version
+        that isn't guarded only gets warnings."""
+        self._function, self._is_guarded = function, is_guarded
+        self._state = SharedState(function, root, self.refuse, is_dynamic=True)
         self._by_caller, self._warn_once = decode_uses(by_caller), OncePerTopic(warn)
         self._held: list[Held] = []
         self._calls = Counter[object]()
@@ -45,6 +54,11 @@ class DynamicChecks:
     def warn(self, text: str) -> None:
         self._warn_once(text, text)
 
+    def refuse(self, text: str, topic: object = None) -> None:
+        if self._is_guarded and (caller := current_caller()) is not None:
+            caller.refuse(DIFFERS + text)
+        self._warn_once(text, topic or text)
+
     @contextmanager
     def watching(self, params: Mapping[str, Any]) -> Iterator[None]:
         """Checks the block that calls the function."""
@@ -52,40 +66,35 @@ class DynamicChecks:
         self._held = [Held(params, u.path + u.part, CALLER, u.is_certain) for u in self._by_caller]
         watched = watch(uses, params, self._function)
         try:
-            with checking_joins(self._warn_once, with_os_path=False):
+            with checking_joins(self.refuse, with_os_path=False):
                 yield
         finally:
             self._state.close()
         for each in watched:
             if text := each.describe_change(None):
-                self._warn_once(text, each.use.path[:1])
-
-    def on_call(self, function: Callable[..., Any], options: Mapping[str, Any], line: str) -> None:
-        self._state.on_call(function, options, line)
+                self.refuse(text, each.use.path[:1])
 
     def on_mapped(self, results: Sequence[object]) -> None:
-        check_folders(results[:THOROUGH_CALLS], self._warn_once)
+        check_folders(results[:THOROUGH_CALLS], self.refuse)
 
     def later_uses(
-        self,
-        function: Callable[..., Any],
-        given: tuple[Sequence[Any], Mapping[str, Any]],
-        line: str,
-        next_given: object = None,
+        self, target: Target, given: Given, line: str, next_given: object = None
     ) -> bytes:
         """Returns `NewCall.later_uses`. In a `map`, the next element gets `next_given`."""
-        args, kwargs = given
+        function, (args, kwargs) = target.function, given
+        options = {**target.options, "map": None} if next_given else target.options
+        shared = self._state.on_call(function, options, line, is_workflow=bool(target.workflow))
         if SCALARS.issuperset(map(type, (*args, *kwargs.values()))):
-            return b""
+            return encode_uses(shared) if shared else b""
         number = self._calls[function, line]
         self._calls[function, line] += 1
         self._seconds_left += _SECONDS_PER_CALL
         if number >= THOROUGH_CALLS and self._seconds_left < 0:
-            return b""
-        began, uses = time.thread_time(), b""
+            return encode_uses(shared)
+        began, uses = time.thread_time(), encode_uses(shared)
         held = chain([Held(next_given, (), OTHER_ELEMENT)], held_by_frames(), self._held)
         with best_effort:
-            uses = encode_uses(uses_of(by_name(function, args, kwargs), held))
+            uses = encode_uses([*shared, *uses_of(by_name(function, args, kwargs), held)])
         if number >= THOROUGH_CALLS:
             self._seconds_left -= time.thread_time() - began
         return uses_for_call(uses, number)

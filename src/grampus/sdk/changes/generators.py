@@ -51,9 +51,10 @@ def library_draws(footprint: Footprint) -> set[str]:
     return found
 
 
-def seeded_draws(footprint: Footprint) -> dict[object, str]:
-    """Returns the names of the seeded generators that a task uses as it finds them, by identity."""
-    found: dict[object, str] = {}
+def seeded_draws(footprint: Footprint) -> dict[object, Variable | str]:
+    """Returns the seeded generators that a task uses as it finds them, by identity. A string names
+    a library."""
+    found: dict[object, Variable | str] = {}
     if libraries := library_draws(footprint) - library_seeds(footprint):
         seeded = on_import(footprint.code.values())
         seeded.library_calls = [call for call in seeded.library_calls if _has_seed(call.node)]
@@ -62,7 +63,7 @@ def seeded_draws(footprint: Footprint) -> dict[object, str]:
     for variable in footprint.reads:
         if is_generator(variable.value) and all(v.value is not variable.value for v in resets):
             if _is_seeded(variable):
-                found[id(variable.value)] = variable.name
+                found[id(variable.value)] = variable._replace(steps=())
     return found
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import PurePath
 from types import FrameType, FunctionType
@@ -16,6 +16,8 @@ from grampus.tasks.changes.objects import best_effort, is_users_file, lineage, p
 
 #: With more shared objects than this in one collection, the task checks all its elements.
 _MAX_LISTED = 8
+#: These call the function of a workflow.
+_CALLERS = (("grampus.sdk.dynamic.execution", "_run"), ("grampus.sdk.flow", "_record_graph"))
 
 
 class Held(NamedTuple):
@@ -25,17 +27,21 @@ class Held(NamedTuple):
     steps: Steps
     user: str
     is_certain: bool = True
+    #: The parts of `value` that are replaced before that.
+    replaced: Sequence[Steps] = ()
 
 
 def held_by_frames() -> Iterator[Held]:
     """Yields what the user's functions on the stack will read once the current call returns."""
     frame: FrameType | None = sys._getframe(1)
-    while frame and frame.f_globals.get("__name__") != "grampus.sdk.dynamic.execution":
+    while frame and (frame.f_globals.get("__name__"), frame.f_code.co_name) not in _CALLERS:
         if is_users_file(file := frame.f_code.co_filename):
             variables, user = frame.f_locals, "the workflow function"
-            for path, is_certain in reads_after(file, frame.f_code, frame.f_lasti):
+            for path, is_certain, replaced in reads_after(file, frame.f_code, frame.f_lasti):
                 value = variables.get(str(path[0]), frame.f_globals.get(str(path[0])))
-                yield Held(value, known_steps(path[1:]), user, is_certain)
+                yield Held(
+                    value, known_steps(path[1:]), user, is_certain, [x[1:] for x in replaced]
+                )
                 for cell in (value.__closure__ or ()) if type(value) is FunctionType else ():
                     with suppress(ValueError):  # The variable has no value yet.
                         yield Held(cell.cell_contents, (), user, False)
@@ -46,19 +52,28 @@ def uses_of(arguments: Mapping[str, Any], held: Iterable[Held]) -> Iterator[Late
     objects = [((key, *path), each) for key in arguments for path, each in walk(arguments[key])]
     paths = {_identity(each): path for path, each in objects}
     arrays = [(path, each) for path, each in objects if _is_array(each)][:_MAX_LISTED]
-    for value, steps, user, is_certain in held if paths else ():
+    for value, steps, user, is_certain, replaced in held if paths else ():
+        start: Steps = ()
         with suppress(LookupError):
             while steps and _identity(value) not in paths:
-                value, steps = part_at(value, steps[0]), steps[1:]
+                value, start, steps = part_at(value, steps[0]), (*start, steps[0]), steps[1:]
         if path := paths.get(_identity(value)):
             yield LaterUse(path, steps, user, is_certain)
             continue
         if not steps and _is_array(value):  # One may be a slice of the other.
             views = (path for path, each in arrays if _shares_memory(each, value))
             yield from (LaterUse(path, (), user, is_certain) for path in views)
-        shared = {paths[key]: None for _, each in walk(value) if (key := _identity(each)) in paths}
+        kept = (x for at, x in walk(value) if not _is_below((*start, *at), replaced))
+        shared = {paths[key]: None for each in kept if (key := _identity(each)) in paths}
         for path in _outermost(list(shared)):
             yield LaterUse(path, (), user, is_certain)
+
+
+def _is_below(path: Steps, parts: Sequence[Steps]) -> bool:
+    return any(
+        len(part) <= len(path) and all(a in (b, EACH) for a, b in zip(part, path, strict=False))
+        for part in parts
+    )
 
 
 def _is_array(value: object) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import islice
@@ -28,6 +29,8 @@ class Read(NamedTuple):
     path: Steps
     #: False if a part of the variable is replaced first, as in `state[key] = fill(value)`.
     is_certain: bool = True
+    #: Those parts, as far as they are known.
+    replaced: frozenset[Steps] = frozenset()
 
 
 _Live = frozenset[Read]
@@ -87,7 +90,7 @@ class _Analysis:
             ):
                 live = _without([target], live)
             case ast.Expr(value=ast.Call(func=ast.Attribute(value=owner, attr="update"))):
-                live = _doubted(path_of(owner), live)
+                live = _doubted(path_of(owner), live, is_replaced=False)
             case ast.If():
                 either = self.block(node.body, live, jumps) | self.block(node.orelse, live, jumps)
                 return self._evaluate(node.test, either)
@@ -148,7 +151,7 @@ class _Analysis:
             yield from (path for child in children[at + 1 :] for path in reads_in(child))
             if isinstance(node, ast.Call | ast.Tuple | ast.List | ast.Dict):
                 # In `count(db, insert(db))`, the first operand is still waiting to be used.
-                for child in children[isinstance(node, ast.Call) : at]:
+                for child in children[:at]:
                     operand = child.value if isinstance(child, ast.keyword) else child
                     if isinstance(operand, ast.Name):
                         yield (operand.id,)
@@ -167,5 +170,9 @@ def _without(targets: Iterable[ast.expr], live: _Live) -> _Live:
     return live
 
 
-def _doubted(changed: Steps, live: _Live) -> _Live:
-    return frozenset(Read(r.path, False) if r.path[:1] == changed[:1] else r for r in live)
+def _doubted(changed: Steps, live: _Live, is_replaced: bool = True) -> _Live:
+    kept = {read for read in live if read.path[:1] != changed[:1]}
+    replaced = defaultdict[Steps, set[Steps]](set)
+    for read in live - kept:  # Merging them keeps the set small.
+        replaced[read.path] |= {*read.replaced, changed} if is_replaced else read.replaced
+    return frozenset(kept | {Read(path, False, frozenset(x)) for path, x in replaced.items()})

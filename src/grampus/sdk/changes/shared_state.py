@@ -1,6 +1,8 @@
-"""Warns where the calls of a workflow function rely on sharing its process.
+"""Finds where the calls of a workflow function rely on sharing its process.
 
-Tracing and the driver of a dynamic run both report each call here, in program order.
+Tracing and the driver of a dynamic run both report each call here, in program order. What the
+workflow function has done is refused at once. The source only shows what a task *may* do, so its
+attempt gets a `LaterUse`, and fails if it really does that.
 """
 
 from __future__ import annotations
@@ -11,16 +13,19 @@ from collections import Counter
 from collections.abc import Callable, Container, Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path
+from types import FunctionType, ModuleType
 from typing import Any
 
-from grampus.domain.values.later_use import EACH, Steps
+from grampus.domain.values.later_use import EACH, GLOBAL, LaterUse, Steps
 from grampus.sdk.changes.file_parents import find_escape
 from grampus.sdk.changes.footprint import Footprint, Variable, is_changed_by
 from grampus.sdk.changes.generators import library_draws, library_seeds, seeded_draws
 from grampus.sdk.changes.library_settings import lacks_setting, settings_of, uses_setting
+from grampus.sdk.changes.live_arguments import held_by_frames
 from grampus.sdk.changes.snapshot import Snapshot
 from grampus.sdk.changes.source import function_tree, known_steps, path_of, writes_in
-from grampus.tasks.changes.arguments import SEED_ADVICE, describe_lost_change
+from grampus.sdk.tracing.target import HasTarget
+from grampus.tasks.changes.arguments import SEED_ADVICE
 from grampus.tasks.changes.checks import OncePerTopic
 from grampus.tasks.changes.objects import SCALARS, best_effort, is_record, walk
 from grampus.tasks.signatures.annotations import unwrapped
@@ -28,83 +33,133 @@ from grampus.tasks.signatures.annotations import unwrapped
 _NOT_SHARED = "but tasks don't share variables"
 #: How many calls of each task are checked. In a dynamic run, each line has this limit.
 _MAX_CALLS = 20
+#: The global generators of libraries, each with its module and name.
+_GENERATORS = {
+    "random": ("random", "_inst"),
+    "numpy.random": ("numpy.random.mtrand", "_rand"),
+    "torch": ("torch", "default_generator"),
+}
+_WORKFLOW = "the workflow function"
 
 
 class _Task:
-    def __init__(self, function: Callable[..., Any]) -> None:
+    def __init__(self, function: Callable[..., Any], is_workflow: bool) -> None:
         self.name, self.calls = f"`{function.__name__}`", Counter[str]()
+        #: The tasks of a called workflow get no checks from here.
+        self.is_workflow = is_workflow
         self.footprint = Footprint(function)
         self.draws = seeded_draws(self.footprint)
         self.inputs = _inputs_of(self.footprint)
+        #: What each of its calls has to check, and the latest of these lists for each line.
+        self.uses: list[list[LaterUse]] = []
+        self.latest: dict[str, list[LaterUse]] = {}
 
 
 class SharedState:
-    def __init__(self, workflow: object, root: Path, warn: Callable[[str], object]) -> None:
+    def __init__(
+        self,
+        workflow: object,
+        root: Path,
+        refuse: Callable[[str], object],
+        *,
+        is_dynamic: bool = False,
+    ) -> None:
         """Create it before the `workflow` function runs. `root` has the workflow's files."""
-        self._root, self._warn_once = root, OncePerTopic(warn)
+        self._root, self._refuse_once, self._is_dynamic = root, OncePerTopic(refuse), is_dynamic
         self._own = Footprint()
         self._snapshot = Snapshot(self._own)
         with best_effort:
             self._own = Footprint(workflow, enters_tasks=False)
             self._snapshot = Snapshot(self._own)
         self._tasks: dict[object, _Task] = {}
-        self._writers: list[tuple[Variable, str]] = []
+        self._writers: list[tuple[Variable, _Task]] = []
         #: The calls that configure a library for other code: who makes each, and what uses it.
-        self._settings = {
-            call: ("the workflow function", uses) for call, uses in settings_of(self._own).items()
-        }
+        self._settings = {call: (_WORKFLOW, uses) for call, uses in settings_of(self._own).items()}
         self._drawn: set[object] = set()
-        #: By the id of a constant that a task changes: the constant, the task, and its parameter.
-        self._changed: dict[int, tuple[object, str, str]] = {}
-        #: The first warning about state in the process, or "". With it, sharing a process would
+        #: By the id of a constant that a task may change: the constant, the uses of that call, and
+        #: its parameter.
+        self._changed: dict[int, tuple[object, list[LaterUse], str]] = {}
+        #: The first suspicion about state in the process, or "". With it, sharing a process could
         #: make results depend on where a task runs.
         self.finding = ""
 
-    def _report(self, topic: object, text: str) -> None:
+    def _refuse(self, topic: object, text: str) -> None:
         self.finding = self.finding or text
-        self._warn_once(text, topic)
+        self._refuse_once(text, topic)
 
-    @best_effort
+    def _watch(self, task: _Task, uses: list[LaterUse], use: LaterUse) -> None:
+        self.finding = self.finding or use.user
+        if task.is_workflow:
+            self._refuse(use.path, use.user)
+        elif not _has(uses, use):
+            uses.append(use)
+
     def on_call(
-        self, function: Callable[..., Any], options: Mapping[str, Any], line: str = ""
-    ) -> None:
-        if (task := self._tasks.get(function)) is None:
-            task = self._tasks[function] = _Task(function)
-            self._check_once(task)
-        task.calls[line] += 1
-        if task.calls[line] > _MAX_CALLS:
-            return
-        env = options.get("env")
-        self._check_inputs(task, env if isinstance(env, Mapping) else ())
-        items = options.get("map", [])
-        repeats = type(items) is not list or len(items) > 1
-        for key, name in task.draws.items():
-            if repeats or key in self._drawn:
-                text = f"{task.name} draws from `{name}`, which is seeded on import, so each call"
-                self._report(key, f"{text} gets the same random numbers. {SEED_ADVICE}")
-            self._drawn.add(key)
+        self,
+        function: Callable[..., Any],
+        options: Mapping[str, Any],
+        line: str = "",
+        *,
+        is_workflow: bool = False,
+    ) -> list[LaterUse]:
+        """Returns what the call has to check. In a graph, later calls add to that list."""
+        uses: list[LaterUse] = []
+        with best_effort:
+            task = self._task(function, is_workflow)
+            if not task.calls:
+                self._check_once(task)
+            task.calls[line] += 1
+            if task.calls[line] > _MAX_CALLS:
+                uses += task.latest[line]
+            else:
+                env = options.get("env")
+                self._check_inputs(task, env if isinstance(env, Mapping) else ())
+                self._check_draws(task, uses, options.get("map", []))
+                self._look_ahead(task, uses)
+                task.latest[line] = uses
+            if task.footprint.writes and (task.calls[line] <= _MAX_CALLS or not self._is_dynamic):
+                task.uses.append(uses)
+        return uses
+
+    def _task(self, function: Callable[..., Any], is_workflow: bool = False) -> _Task:
+        if function not in self._tasks:
+            self._tasks[function] = _Task(function, is_workflow)
+        self._tasks[function].is_workflow |= is_workflow
+        return self._tasks[function]
 
     def _check_once(self, task: _Task) -> None:
-        self._writers += [(variable, task.name) for variable in task.footprint.writes]
+        self._writers += [(variable, task) for variable in task.footprint.writes]
         self._check_settings(task)
         if place := find_escape(task.footprint, self._root):
-            self._warn_once(
+            self._refuse_once(
                 f"{task.name} uses a path from `__file__` ({place}) that leads outside the"
                 " workflow's files. A worker runs a copy of them, so the path won't reach your"
-                " checkout. Pass an absolute path as a param, or return the file as a Path",
+                " checkout. Pass an absolute path as a param, or run `grampus init` in the folder"
+                " that has both",
                 "__file__",
             )
-        if seeds := library_seeds(self._own):
-            drawn = library_draws(task.footprint) - library_seeds(task.footprint)
-            for name in sorted(seeds & drawn - library_draws(self._own)):
-                text = f"the workflow function seeds `{name}` and {task.name} draws from it"
-                self._report(name, f"{text}, {_NOT_SHARED}. {SEED_ADVICE}")
+
+    def _check_draws(self, task: _Task, uses: list[LaterUse], items: object) -> None:
+        repeats = type(items) is not list or len(items) > 1
+        for key, drawn in task.draws.items():
+            if repeats or key in self._drawn:
+                name = drawn if isinstance(drawn, str) else drawn.name
+                text = f"{task.name} draws from `{name}`, which is seeded on import, so each call"
+                text = f"{text} gets the same random numbers. {SEED_ADVICE}"
+                self._watch(task, uses, _use_of(drawn, text))
+            self._drawn.add(key)
+        if seeds := library_seeds(self._own) - library_draws(self._own):
+            for name in sorted(
+                seeds & library_draws(task.footprint) - library_seeds(task.footprint)
+            ):
+                text = f"{_WORKFLOW} seeds `{name}` and {task.name} draws from it, {_NOT_SHARED}"
+                self._watch(task, uses, _use_of(name, f"{text}. {SEED_ADVICE}"))
 
     def _check_settings(self, task: _Task) -> None:
         for call, (setter, uses) in self._settings.items():
             if lacks_setting(task.footprint, uses):
                 text = f"{setter} calls `{call}()`, but {task.name} runs in another process"
-                self._report((call, task.name), f"{text}. Call it inside that task")
+                self._refuse((call, task.name), f"{text}. Call it inside that task")
         for call, uses in settings_of(task.footprint).items():
             if not uses_setting(task.footprint, uses):
                 self._settings.setdefault(call, (task.name, uses))
@@ -113,51 +168,106 @@ class SharedState:
         for variable in task.inputs:
             if variable.value is os.environ and variable.steps and variable.steps[0] in env:
                 continue
-            if not self._check_writers(variable, task.name) and self._snapshot.has_changed(
-                variable
-            ):
-                text = f"the workflow function sets {_show(variable)} and {task.name} reads it"
-                self._report(_show(variable), f"{text}, {_NOT_SHARED}. Pass it as an argument")
+            writers = self._writers_of(variable)
+            for writer in writers:
+                use = _use_by(writer, variable, task.name)
+                for uses in writer.uses:
+                    if self._is_dynamic and not _has(uses, use):  # That call has been made.
+                        self._refuse(use.path, use.user)
+                    self._watch(writer, uses, use)
+            if not writers and self._snapshot.has_changed(variable):
+                text = f"{_WORKFLOW} sets {_show(variable)} and {task.name} reads it"
+                self._refuse(_show(variable), f"{text}, {_NOT_SHARED}. Pass it as an argument")
 
-    def _check_writers(self, variable: Variable, reader: str) -> bool:
+    def _writers_of(self, variable: Variable) -> list[_Task]:
         if variable.value is os.environ and not known_steps(variable.steps):
-            return False
-        writer = next((name for each, name in self._writers if each.overlaps(variable)), "")
-        if writer:
-            text = f"{writer} sets {_show(variable)} and {reader} reads it, {_NOT_SHARED}"
-            self._report(_show(variable), f"{text}. Return the value, and pass that on")
-        return bool(writer)
+            return []
+        return list({task: None for each, task in self._writers if each.overlaps(variable)})
+
+    def _look_ahead(self, task: _Task, uses: list[LaterUse]) -> None:
+        """Watches what the workflow function reads after this call, and what its next calls do."""
+        if not task.footprint.writes:
+            return
+        held = list(held_by_frames())
+        live = [each.value for each in held]
+        live += [vars(x.value).get(x.steps[0]) for x in held if _is_module(x.value) and x.steps]
+        readers = [(x, _WORKFLOW) for x in _inputs_of(self._own) if _is_reached(x, live)]
+        for value in live if self._is_dynamic else ():
+            if isinstance(value, HasTarget) or type(value) is FunctionType:
+                later = self._task(unwrapped(value))
+                readers += [(variable, later.name) for variable in later.inputs]
+        for variable, reader in readers:
+            if task in self._writers_of(variable):
+                self._watch(task, uses, _use_by(task, variable, reader))
 
     @best_effort
-    def on_constants(self, function: Callable[..., Any], arguments: Mapping[str, object]) -> None:
-        """For a call in a graph, whose definition doesn't say that two constants are one object."""
+    def on_constants(
+        self, function: Callable[..., Any], arguments: Mapping[str, object], uses: list[LaterUse]
+    ) -> None:
+        """For a call in a graph, whose definition doesn't say that two constants are one object.
+        `uses` are those of `on_call`."""
         for _, each in walk(list(arguments.values())) if self._changed else ():
             if id(each) in self._changed:
-                _, task, name = self._changed[id(each)]
-                text = describe_lost_change(name, f"`{function.__name__}`", is_returned=False)
-                self._warn_once(f"{task}: {text}", (task, name))
+                _, earlier, name = self._changed[id(each)]
+                if not _has(earlier, use := LaterUse((name,), (), f"`{function.__name__}`")):
+                    earlier.append(use)
         for name, value in arguments.items():
             if type(value) not in SCALARS and _changes(function, name, value):
-                self._changed[id(value)] = value, function.__name__, name
+                self._changed[id(value)] = value, uses, name
 
     @best_effort
     def close(self) -> None:
         """Call it when the workflow function has ended."""
         for variable in _inputs_of(self._own) if self._writers else ():
-            self._check_writers(variable, "the workflow function")
+            for writer in self._writers_of(variable):
+                self.finding = self.finding or _use_by(writer, variable, _WORKFLOW).user
         self._snapshot.close()
 
 
 def find_in_any_order(workflow: object, tasks: Sequence[Callable[..., Any]]) -> str:
     """Returns the `finding` that a dynamic workflow could get, whatever calls it makes."""
     for order in (tasks, tasks[::-1]):
-        state = SharedState(workflow, Path("/"), warn=lambda text: None)
+        state = SharedState(workflow, Path("/"), refuse=lambda text: None)
         for function in (*order, *order):
             state.on_call(function, {})
         state.close()
         if state.finding:
             return state.finding
     return ""
+
+
+def _use_of(watched: Variable | str, text: str) -> LaterUse:
+    """A string names the global generator of a library."""
+    if isinstance(watched, str):
+        return LaterUse((GLOBAL, *_GENERATORS[watched]), (), text)
+    path = (GLOBAL, str(watched.namespace.get("__name__")), watched.name)
+    return LaterUse(path, known_steps(watched.steps), text)
+
+
+def _use_by(writer: _Task, variable: Variable, reader: str) -> LaterUse:
+    text = f"{writer.name} sets {_show(variable)} and {reader} reads it, {_NOT_SHARED}"
+    # The writer may replace the global, which its own module shows.
+    own = next(each for each in writer.footprint.writes if each.overlaps(variable))
+    watched = own._replace(steps=variable.steps)
+    return _use_of(watched, f"{text}. Return the value, and pass that on")
+
+
+def _has(uses: Sequence[LaterUse], use: LaterUse) -> bool:
+    return any((each.path, each.part) == (use.path, use.part) for each in uses)
+
+
+def _is_module(value: object) -> bool:
+    return type(value) is ModuleType
+
+
+def _is_reached(variable: Variable, live: Sequence[object]) -> bool:
+    """`live` are the values that the workflow function still uses. A helper may read anything."""
+    return any(
+        each is variable.value
+        or type(each) is FunctionType
+        or (_is_module(each) and vars(each) is variable.namespace)
+        for each in live
+    )
 
 
 def _inputs_of(footprint: Footprint) -> list[Variable]:

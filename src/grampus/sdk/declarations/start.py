@@ -98,8 +98,10 @@ def call_workflow(
     params, is_cleanup = {}, given.get("cleanup") is not None
     arguments = bind_arguments(trace, node, function, args, kwargs)
     if trace.shared_state is not None:
-        trace.shared_state.on_call(function, given)
-        trace.shared_state.on_constants(function, arguments)
+        uses = trace.later_uses[node] = trace.shared_state.on_call(
+            function, given, is_workflow=True
+        )
+        trace.shared_state.on_constants(function, arguments, uses)
     for name, value in arguments.items():
         field = f"tasks.{node}.workflow.params.{name}"
         params[name] = encode_argument(trace, flow, name, value, field, is_cleanup=is_cleanup)
@@ -129,10 +131,10 @@ def returned_task(trace: Trace, value: object) -> str | None:
         if isinstance(value, Computed):
             tree = located(trace, value, "returns")
         name = trace.added.add_result(tree)
-    except ValueError as error:  # Earlier releases accepted any value.
-        text = f"what this function returns is not kept: {error}. Return the result of one task"
-        trace.add_note(text)
-        trace.run_warnings.append(text)
+    except ValueError as error:
+        text = f"what this function returns can't be kept: {error}. Return the result of one task"
+        if not trace.reader.problems:  # It may be their consequence.
+            trace.reader.add_problem("", text)
         return None
     for each in placeholders_in(value):
         trace.check_owner(each, "returns")

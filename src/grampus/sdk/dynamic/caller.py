@@ -233,8 +233,7 @@ class Caller:
                     " workflow. To fill it in, make it the default of one of the workflow's params,"
                     " and pass that param"
                 )
-        self._checks.on_call(target.function, target.options, line)
-        return self._checks.later_uses(target.function, given, line, next_given)
+        return self._checks.later_uses(target, given, line, next_given)
 
     def _add(self, target: Target, given: Given, line: str, uses: bytes = b"") -> Pending:
         self._check_thread()

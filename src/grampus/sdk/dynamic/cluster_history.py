@@ -69,7 +69,10 @@ def drive(function: Callable[..., Any], spec: Spec) -> Any:
     KNOWN_PATHS.set(KnownPaths() if spec.task.action.args.get(SUSPENDS) else None)
     passed = load_inputs(replace(spec, scratch=os.path.join(spec.scratch, "arguments")))
     params = spec.params | {name.removesuffix(PARAM_INPUT): x for name, x in passed.items()}
-    checks = DynamicChecks(function, Path(spec.bundle or "/"), spec.later_uses, warn)
+    checks = DynamicChecks(
+        function, Path(spec.bundle or "/"), spec.later_uses, warn, spec.is_guarded
+    )
+    EFFECTS.on_dataset = checks.refuse
     return execute(
         function,
         params,

@@ -11,7 +11,7 @@ from collections import Counter, defaultdict, deque
 from collections.abc import Callable
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NoReturn
 
 from grampus.domain.flow.calls import (
     CANCELLATION,
@@ -23,6 +23,7 @@ from grampus.domain.flow.calls import (
     NewCall,
 )
 from grampus.domain.run import TaskState
+from grampus.domain.values.later_use import DIFFERS
 from grampus.sdk.dynamic.futures import Cancelled, TaskFailed
 from grampus.sdk.dynamic.replay import Halt, Replay
 from grampus.tasks.dynamic.arguments import Arguments
@@ -184,9 +185,16 @@ class Driver:
             return
         call = self._numbered.pop(outcome.number)
         call.outcome, call.position = outcome, position
+        if call.has_failed and DIFFERS in outcome.reason:
+            self._refuse(call, f"{outcome.name} failed: {outcome.reason}")
         self._open[call.task] -= 1
         self._settle(call)
         self._start_queued(call.task)
+
+    def _refuse(self, call: Pending, text: str) -> NoReturn:
+        """Plain Python would raise nothing here, so no `except` may run. A retry repeats `call`."""
+        self.replay.finish("was stopped", call.position)
+        self.replay.halt(Halt(f"{call.line}: {text}"))
 
     def _receive(self) -> tuple[CallOutcome, int]:
         return self.replay.next_outcome(), self.replay.received - 1

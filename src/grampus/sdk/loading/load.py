@@ -18,7 +18,7 @@ from grampus.domain.definition.python_calls import MODULE_PART
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.validation.locations import Locations, with_location
 from grampus.domain.validation.service import as_in_file, as_in_task
-from grampus.domain.validation.tick_templates import tick_warnings
+from grampus.domain.validation.tick_templates import tick_problems
 from grampus.domain.workflow import Python, Serve, Workflow
 from grampus.errors import MAX_PROBLEMS, InvalidInput, Problem, UsageError
 from grampus.sdk.flow import WorkflowFunction
@@ -101,13 +101,15 @@ class _Declaration(Struct, frozen=True):
             found = _NO_MODULE.match(problem.message)
             return found is None or not (in_folder or is_within(found[1], self.installed))
 
-        return [] if self.stored else self.named(filter(is_error, needed.problems))
+        if self.stored:
+            return []
+        of_ticks = (with_location(each, self.places) for each in tick_problems(self.workflow))
+        return [*of_ticks, *self.named(filter(is_error, needed.problems))]
 
     def all_notes(self, needed: SourceFiles) -> list[Problem]:
         """Returns the warnings about the declaration, and about the files beside it."""
         missing = [] if self.stored else needed.missing
-        of_ticks = (with_location(each, self.places) for each in tick_warnings(self.workflow))
-        return [*self.notes, *of_ticks, *self.named([*needed.notes, *missing])]
+        return [*self.notes, *self.named([*needed.notes, *missing])]
 
     def named(self, problems: Iterable[Problem]) -> list[Problem]:
         """Returns problems of tasks with the names that the fields have in the file."""

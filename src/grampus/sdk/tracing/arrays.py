@@ -31,7 +31,7 @@ def items_of(array: Any) -> Any:
     return (array.astype("int64") if array.dtype.kind in "Mm" else array).tolist()
 
 
-def array_warning(user: str, array: Any) -> str:
+def describe_array(user: str, array: Any) -> str:
     kind = type(array).__name__
     advice = "Create it in a task to keep its type, or convert it yourself with .tolist()"
-    return f"{user} gets this {kind} as plain JSON. {advice}"
+    return f"{user} would get this {kind} as plain JSON. {advice}"

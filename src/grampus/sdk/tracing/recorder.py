@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.templates.template import escape, texts_in
 from grampus.domain.templates.value_text import UnwritableError, without_numpy
-from grampus.sdk.tracing.arrays import array_warning, can_be_rebuilt, is_array
+from grampus.sdk.tracing.arrays import can_be_rebuilt, describe_array, is_array
 from grampus.sdk.tracing.conditions import Group
 from grampus.sdk.tracing.constants import operation, placeholders_in, to_tree, values_in
 from grampus.sdk.tracing.param_types import has_model
@@ -57,7 +57,7 @@ def record(trace: Recording, name: str, *operands: object) -> Reference:
         return Unknown(trace, UNKNOWN)
     for array in filter(is_array, values_in(operands)) if used else ():
         if not can_be_rebuilt(array):
-            _warn(trace, array_warning("this expression", array))
+            trace.add_problem(None, describe_array("this expression", array))
     return Computed(trace, expression_of(used[0]) if used else "a constant", tree, trace.place())
 
 
@@ -106,7 +106,7 @@ def needs_expression(
     is_needed = is_needed or any(map(can_be_rebuilt, arrays))
     for array in arrays:
         if not can_be_rebuilt(array):
-            _warn(trace, array_warning(f"`{name}` of {function.__name__}()", array))
+            trace.add_problem(None, describe_array(f"`{name}` of {function.__name__}()", array))
     return is_needed
 
 
@@ -148,12 +148,6 @@ def _is_converted(hint: Any) -> bool:
     if kind is float or converter(hint) is None:
         return False
     return converter(kind) is not None or any(map(_is_converted, inner))
-
-
-def _warn(trace: Recording, text: str) -> None:
-    trace.warn(text)
-    if text not in trace.run_warnings:
-        trace.run_warnings.append(text)
 
 
 def changes_as_json(value: object) -> bool:

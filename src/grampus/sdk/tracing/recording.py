@@ -23,7 +23,6 @@ class Recording(Protocol):
     settled_tests: set[str]
     last_operation: list[Any]
     updated_roots: set[str]
-    run_warnings: list[str]
 
     def place(self) -> Place: ...
     def add_problem(self, field: str | None, message: str) -> Problem: ...

@@ -23,6 +23,7 @@ from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.templates.template import escape, references_in, texts_in
 from grampus.domain.templates.value_text import without_numpy
 from grampus.domain.validation.size import TASKS_LIMIT, too_many_tasks
+from grampus.domain.values.later_use import LaterUse
 from grampus.domain.workflow import Action, Python, Task, Workflow
 from grampus.errors import Problem
 from grampus.sdk.tracing.conditions import Group, read_after
@@ -133,8 +134,8 @@ class Trace:
         self.last_operation: list[Any] = []
         #: The params and outputs that a `+=` may have changed. Their expressions check for that.
         self.updated_roots: set[str] = set()
-        #: Known differences from plain Python, which every run of the workflow shows.
-        self.run_warnings: list[str] = []
+        #: `Workflow.later_uses`
+        self.later_uses: dict[str, list[LaterUse]] = {}
         self.shared_state: SharedState | None = None
         #: Where the user has called the library that is running with a placeholder.
         self.library_call: Place | None = None
@@ -185,11 +186,6 @@ class Trace:
         problem = Problem(message, file, line, field, text, allowed)
         self.reader.add(problem)
         return problem
-
-    def add_note(self, message: str) -> None:
-        """Adds a warning at the location of the workflow function."""
-        file, line = self.reader.places.get("", (None, None))
-        self.reader.notes.append(Problem(message, file, line))
 
     def place(self) -> Place:
         return caller_location()

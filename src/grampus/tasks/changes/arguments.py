@@ -1,4 +1,4 @@
-"""Warns if a call has changed its copy of an argument whose original is used afterward."""
+"""Finds out whether a call has changed its copy of an argument whose original is used afterward."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ class WatchedArgument:
         return Fingerprint(parts, self._shares, self._names)
 
     def describe_change(self, result: object) -> str:
-        """Returns the warning, or "" if nothing is lost."""
+        """Returns what is lost, or "" if nothing is lost."""
         with best_effort:
             return self._compare(result)
         return ""

@@ -6,11 +6,13 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
-from grampus.domain.values.later_use import LaterUse, decode_uses
+from grampus.domain.run import OUTPUT_NOT_KEPT
+from grampus.domain.values.later_use import DIFFERS, LaterUse, decode_uses
 from grampus.tasks.cache.hints import hint
 from grampus.tasks.changes.arguments import by_name, watch
 from grampus.tasks.changes.objects import walk
 from grampus.tasks.changes.paths import check_folders, checking_joins
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.signatures.annotations import unwrapped
 from grampus.tasks.values.carried_files import has_unpacked
 
@@ -33,12 +35,18 @@ class Checks:
         later_uses: bytes,
         warn: Callable[[str], object],
         is_cached: bool = False,
+        is_guarded: bool = True,
     ) -> None:
-        self._is_cached = is_cached
+        """A version that isn't guarded only gets warnings."""
+        self._is_cached, self._is_guarded = is_cached, is_guarded
+        self._failure: TaskFailure | None = None
         self._later_uses, self._warn_once = later_uses, OncePerTopic(warn)
 
-    def warn(self, text: str) -> None:
-        self._warn_once(text, text)
+    def _refuse(self, text: str, topic: object = "paths") -> None:
+        if self._is_guarded:
+            self._failure = TaskFailure(DIFFERS + text, (OUTPUT_NOT_KEPT,))
+            raise self._failure
+        self._warn_once(text, topic)
 
     @contextmanager
     def command(self, scope: Mapping[str, Any]) -> Iterator[None]:
@@ -48,14 +56,14 @@ class Checks:
         watched = watch_files(self._later_uses, scope)
         yield
         for text in describe_changes(watched):
-            self._warn_once(text, "command")
+            self._refuse(text, "command")
 
     def joins(self, function: object = None) -> AbstractContextManager[None]:
         """Checks how a block, which may call `function`, joins paths."""
         if not has_unpacked():
             return nullcontext()
         code = getattr(unwrapped(function), "__code__", None)
-        return checking_joins(self._warn_once, code is not None and "join" in code.co_names)
+        return checking_joins(self._refuse, code is not None and "join" in code.co_names)
 
     def call(
         self,
@@ -68,29 +76,42 @@ class Checks:
         is_cached = self._is_cached
         if not (self._later_uses or is_cached or has_unpacked()):
             return finish(function(*args, **kwargs))
-        arguments = by_name(function, args, kwargs)
+        arguments, self._failure = by_name(function, args, kwargs), None
         for value in arguments.values() if has_unpacked() else ():
-            check_folders((each for _, each in walk(value)), self._warn_once)
+            check_folders((each for _, each in walk(value)), self._refuse)
         # It reads the source file, which a cached result must not come to depend on.
         if has_unpacked() and not is_cached:
             from grampus.tasks.changes.upload_names import check_upload_names
 
-            check_upload_names(function, arguments, self._warn_once)
-        watched = watch(decode_uses(self._later_uses), arguments, function)
+            check_upload_names(function, arguments, self._refuse)
+        self._raise_failure()
+        uses = decode_uses(self._later_uses)
+        watched: list[Any] = watch([x for x in uses if not x.is_global], arguments, function)
+        if of_globals := [use for use in uses if use.is_global]:
+            from grampus.tasks.changes.globals import WatchedGlobal
+
+            watched += [WatchedGlobal(use, function) for use in of_globals]
         # A cached result may serve a later version of the workflow, which has other uses.
         all_uses = [LaterUse((key,), (), "") for key in arguments if is_cached]
         everything = watch(all_uses, arguments, function)
-        result = None
         try:
             with self.joins(function):
                 result = finish(function(*args, **kwargs))
         except BaseException:  # The caller may handle it, and go on with the original.
-            watched = [each for each in watched if each.use.is_certain]
-            raise
-        finally:
+            self._raise_failure()
             for each in watched:
-                if text := each.describe_change(result):
+                if each.use.is_certain and (text := each.describe_change(None)):
                     self._warn_once(text, each.use.path[:1])
+            raise
+        self._raise_failure()
+        for each in watched:
+            if text := each.describe_change(result):
+                self._refuse(text, each.use.path if each.use.is_global else each.use.path[:1])
         if any(each.describe_change(None) for each in everything):
             hint("changed", "argument")
         return result
+
+    def _raise_failure(self) -> None:
+        """The code between a check and here may have caught it."""
+        if self._failure is not None:
+            raise self._failure from None

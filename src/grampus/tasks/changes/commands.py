@@ -1,4 +1,4 @@
-"""Warns if a shell command has changed a received file whose original is used afterward.
+"""Finds out whether a shell command has changed a received file whose original is used afterward.
 
 The command replaces the runner, so the runner saves what it has seen, and the worker compares.
 """
@@ -41,7 +41,7 @@ def watch_files(later_uses: bytes, scope: Mapping[str, Any]) -> list[WatchedFile
 
 
 def describe_changes(watched: list[WatchedFiles]) -> Iterator[str]:
-    """Yields at most one warning."""
+    """Yields at most one loss."""
     for each in watched:
         if changed := each.files.changed(set()):
             name = original_name(changed[0]) or Path(changed[0]).name

@@ -1,4 +1,4 @@
-"""Warns where a received path doesn't act like the relative path that an earlier task returned."""
+"""Reports where a received path doesn't act like the relative one that a task has returned."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ _listeners: list[Callable[[str], None]] = []
 
 
 @best_effort
-def check_folders(paths: Iterable[object], warn: Callable[[str], None]) -> None:
-    """Warns if the paths of one argument are several folders that would be one in plain Python."""
+def check_folders(paths: Iterable[object], refuse: Callable[[str], None]) -> None:
+    """Reports the folders of one argument that would be a single one in plain Python."""
     listings: dict[str, set[str]] = {}
     for path in paths:
         if isinstance(path, Path) and (name := original_name(str(path))) and path.is_dir():
             names = set(os.listdir(path))
             if listings.setdefault(name, names) != names:
-                warn(
+                refuse(
                     f"it got separate copies of the folder {name}, each with the files of one"
                     " call. Return the files instead, or give each call's folder its own name"
                 )
@@ -33,8 +33,8 @@ def check_folders(paths: Iterable[object], warn: Callable[[str], None]) -> None:
 
 
 @contextmanager
-def checking_joins(warn: Callable[[str], None], with_os_path: bool) -> Iterator[None]:
-    """Warns if the user's code appends a received path to a folder, which discards the folder.
+def checking_joins(refuse: Callable[[str], None], with_os_path: bool) -> Iterator[None]:
+    """Reports if the user's code appends a received path to a folder, which discards the folder.
 
     Nothing on the disk need show this: `(lake / path).write_bytes(path.read_bytes())` leaves the
     file as it was. So the joining functions are wrapped during the block."""
@@ -42,13 +42,13 @@ def checking_joins(warn: Callable[[str], None], with_os_path: bool) -> Iterator[
     places += [(os.path, "join")] * with_os_path
     originals = [(owner, name, getattr(owner, name)) for owner, name in places]
     originals = [each for each in originals if not hasattr(each[2], "__wrapped__")]
-    _listeners.append(warn)
+    _listeners.append(refuse)
     for owner, name, join in originals:
         setattr(owner, name, _checked(join))
     try:
         yield
     finally:
-        _listeners.remove(warn)
+        _listeners.remove(refuse)
         for owner, name, join in originals:
             setattr(owner, name, join)
 

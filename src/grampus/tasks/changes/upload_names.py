@@ -1,4 +1,4 @@
-"""Warns where a task builds a name, such as a key in a bucket, from a whole received path."""
+"""Reports where a task builds a name, such as a key in a bucket, from a whole received path."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _REMOTE_NAMES = {"to_path", "Key", "object_name", "blob_name", "remote_path", "p
 
 @best_effort
 def check_upload_names(
-    function: object, arguments: Mapping[str, object], warn: Callable[[str], None]
+    function: object, arguments: Mapping[str, object], refuse: Callable[[str], None]
 ) -> None:
     paths = {key: str(each) for key, each in arguments.items() if isinstance(each, PurePath)}
     if not any(map(original_name, paths.values())):
@@ -29,7 +29,7 @@ def check_upload_names(
     assigned = {n.id for n in nodes if isinstance(n, ast.Name) and isinstance(n.ctx, ast.Store)}
     for key in (_variable(part) for node in nodes for part in _relative_parts(node)):
         if key not in assigned and (name := original_name(paths.get(key, ""))):
-            warn(
+            refuse(
                 f"it builds a name from `{key}`, but a received path is absolute, so it is no"
                 f" longer {name}. Write `{key}.name`, or pass the relative name as a string"
             )

@@ -19,8 +19,10 @@ class ReplayEffects:
     def __init__(self) -> None:
         self._usual_reads: dict[type, Callable[[object, str], object]] = {}
         self._first = ""
-        #: The folders of the tasks' datasets, until the function has been warned about one.
+        #: The folders of the tasks' datasets, until the function has looked into one.
         self.datasets: list[str] = []
+        #: The driver replaces it, because what the import reads may only be meant for tasks.
+        self.on_dataset: Callable[[str], object] = warn
         self._watcher: Watcher | None = None
         self._watching = ExitStack()
 
@@ -60,9 +62,9 @@ class ReplayEffects:
     def _on_effect(self, effect: Effect) -> None:
         self.record(f"it {effect}")
         if effect.kind is Kind.DATASET and self.datasets:
-            self.datasets = []
+            self.datasets = self.datasets if self.on_dataset is warn else []
             what = effect.what.replace(effect.path, os.path.relpath(effect.path))
-            warn(
+            self.on_dataset(
                 f"the workflow function {effect._replace(what=what)}, but only tasks see the"
                 " dataset there. Move that code into a function with @task and `reads`"
             )

@@ -16,6 +16,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple, NoReturn
 
 from grampus.domain.shebang import find_interpreter
+from grampus.domain.templates.references import WARN
 from grampus.domain.templates.shell_quoting import ShellText
 from grampus.domain.templates.template import render
 from grampus.domain.templates.values_in_code import check_values
@@ -125,11 +126,10 @@ def check_variables(env: Mapping[str, str]) -> None:
 
 
 def render_command(template: str, scope: Mapping[str, Any]) -> str:
-    """Returns a command with its values, and warns of those that may become code. Raises
-    TemplateError."""
+    """Returns a command with its values. Raises TemplateError, also if one would become code."""
     command = render(template, scope, quote=True)
     for text in check_values(template, scope):
-        warn(text)
+        scope.get(WARN, warn)(text)
     return command
 
 

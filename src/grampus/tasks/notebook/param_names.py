@@ -7,7 +7,7 @@ param is certainly without effect only if no cell of code contains its name.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec import Struct, field
@@ -17,6 +17,10 @@ from grampus.domain.scalars.suggestions import did_you_mean, few_suggestions
 DEFAULTS, INJECTED = "parameters", "injected-parameters"
 _WORD = re.compile(r"\w+")
 _ASSIGNED = re.compile(r"^(\w+)\s*(?::[^=\n]*)?(?:<-|=(?!=))", re.M)
+_ASSIGNMENT = re.compile(r"(\w+(?:\s*,\s*\w+)*)\s*(?::[^=\n]*)?(?:<-|=(?!=))")
+#: A line, with the indented lines and closing brackets that continue it.
+_STATEMENT = re.compile(r"^.+(?:\n+[ \t)\]}].*)*", re.M)
+_COMMENT = re.compile(r"^\s*#.*|[ \t]#[^'\"\n]*$", re.M)
 #: Code that may read variables whose names it does not contain.
 _COMPUTED_NAMES = re.compile(
     r"\b(?:globals|locals|vars|dir|exec|eval|get_ipython)\s*\(|\b__main__\b"
@@ -54,19 +58,26 @@ def assigned_names(source: str) -> list[str]:
 
 
 @few_suggestions()
-def doubts(defaults: str | None, names: Iterable[str]) -> list[str]:
-    """Returns a text for each param that may have no effect. `defaults`: see `NoteParams`."""
-    names = list(names)
-    if defaults is None:
-        text = f"no cell has the tag `{DEFAULTS}`: params are set first, and cells may replace them"
-        return [text] if names else []
-    known = set(_WORD.findall(defaults))
-    return [
-        f"the cell with the tag `{DEFAULTS}` does not have the param {name}"
-        f"{did_you_mean(name, _ASSIGNED.findall(defaults))}"
-        for name in names
-        if name not in known
-    ]
+def find_misspelled(note: NoteParams, names: Collection[str]) -> Iterator[str]:
+    """Yields a text for each unused param that resembles a default which no param replaces."""
+    free = [name for name in note.names if name not in names]
+    for name in note.without_effect(names):
+        if hint := did_you_mean(name, free):
+            yield f"no cell uses the param `{name}`{hint}"
+
+
+def find_replacing(cells: Mapping[int, str], name: str) -> int | None:
+    """Returns the number of the cell that assigns a param before any code has used it."""
+    for number, source in cells.items():
+        for statement in _STATEMENT.findall(_COMMENT.sub("", source)):
+            if _COMPUTED_NAMES.search(statement):
+                return None
+            if name in _WORD.findall(statement):
+                found = _ASSIGNMENT.match(statement)
+                is_assigned = found is not None and name in _WORD.findall(found[1])
+                is_used = found is None or name in _WORD.findall(statement[found.end() :])
+                return number if is_assigned and not is_used else None
+    return None
 
 
 class _Cell(Struct):

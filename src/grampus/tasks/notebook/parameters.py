@@ -15,9 +15,16 @@ from typing import Any
 import nbformat
 
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.notebook.param_names import DEFAULTS, INJECTED, assigned_names, doubts
+from grampus.tasks.notebook.param_names import (
+    DEFAULTS,
+    INJECTED,
+    NoteParams,
+    assigned_names,
+    find_misspelled,
+    find_replacing,
+)
 from grampus.tasks.notebook.param_values import like_default, read_defaults
-from grampus.tasks.reports.run_warnings import warn
+from grampus.tasks.reports.run_warnings import refuse, warn
 
 
 def add_parameters(notebook: Any, language: str, params: Mapping[str, Any]) -> None:
@@ -35,8 +42,7 @@ def add_parameters(notebook: Any, language: str, params: Mapping[str, Any]) -> N
         tagged = [index for index, cell in enumerate(cells) if DEFAULTS in _tags(cell)]
         defaults = "\n".join(cells[index].source for index in tagged) if tagged else None
         params = _like_defaults(params, defaults)
-        for text in doubts(defaults, params):
-            warn(text)
+        _check_effect(tagged, NoteParams(defaults, _code(cells), writer is repr), params)
         for index in reversed(tagged[1:]):
             source = cells[index].source
             assigned = {*assigned_names(source), *read_defaults(source)}
@@ -44,6 +50,25 @@ def add_parameters(notebook: Any, language: str, params: Mapping[str, Any]) -> N
                 cells.insert(index + 1, _cell(notebook, writer, again))
         cells.insert(tagged[0] + 1 if tagged else 0, _cell(notebook, writer, params))
     notebook.cells = cells
+
+
+def _code(cells: list[Any]) -> list[str]:
+    return [cell.source if cell.cell_type == "code" else "" for cell in cells]
+
+
+def _check_effect(tagged: list[int], note: NoteParams, params: Mapping[str, Any]) -> None:
+    for text in find_misspelled(note, params):
+        refuse(text)
+    for name in note.without_effect(params):
+        warn(f"no cell uses the param `{name}`")
+    first = tagged[0] if tagged else 0
+    later = {at + 1: text for at, text in enumerate(note.code) if at >= first and at not in tagged}
+    for name in params:
+        if number := find_replacing(later, name):
+            refuse(
+                f"cell {number} assigns `{name}`, which would replace the param. Give that cell the"
+                f" tag `{DEFAULTS}`"
+            )
 
 
 def _cell(notebook: Any, writer: Callable[[Any], str], params: Mapping[str, Any]) -> Any:

@@ -15,10 +15,20 @@ from contextlib import contextmanager, suppress
 
 from grampus.domain.tracking.metric_lines import WARNING_FIELD, WITHDRAWN_FIELD
 from grampus.system.portable import BINARY
+from grampus.tasks.failure import TaskFailure
 
 _APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT | BINARY
 #: Set while a suspended workflow function repeats what it has already warned about.
 is_muted = False
+#: `Spec.is_guarded` of the current attempt, for code that doesn't know its host.
+is_guarded = True
+
+
+def refuse(text: str, names: tuple[str, ...] = ()) -> None:
+    """See `Host.refuse`. `names` are those of `TaskFailure`."""
+    if is_guarded:
+        raise TaskFailure(text, names)
+    warn(text)
 
 
 def warn(text: str, stream: str | None = None) -> None:

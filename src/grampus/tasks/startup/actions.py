@@ -38,7 +38,8 @@ def run_function(host: Host, action: Python, scope: Scope) -> Any:
 def run_with_arguments(host: Host, arguments: Mapping[str, Any]) -> Any:
     """Does the same as `run_function`, in a fork whose shim has computed the arguments."""
     assert isinstance(host.spec.task.action, Python)
-    checks = None if SCALARS.issuperset(map(type, arguments.values())) else host.checks()
+    is_plain = not host.spec.later_uses and SCALARS.issuperset(map(type, arguments.values()))
+    checks = None if is_plain else host.checks()
     return python.call(host.function(host.spec.task.action), arguments, host.hooks, checks)
 
 

@@ -12,13 +12,14 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
-from grampus.domain.templates.references import STRICT, WARN
+from grampus.domain.templates.references import STRICT, WARN, refuse
 from grampus.domain.templates.template import is_template, may_contain
 from grampus.domain.workflow import Python, Score, Shell
 from grampus.tasks.cache.hints import WATCHED
 from grampus.tasks.changes.checks import Checks
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.kinds import python
+from grampus.tasks.reports import run_warnings
 from grampus.tasks.reports.run_warnings import warn
 from grampus.tasks.secret_values import SecretValues, held
 from grampus.tasks.spec import Spec, load_inputs, scope_of
@@ -43,10 +44,11 @@ class Host:
 
     def __init__(self, spec: Spec, hooks: python.Hooks | None = None) -> None:
         self.spec, self.hooks = spec, hooks
+        run_warnings.is_guarded = spec.is_guarded
         self._outputs: dict[str, Any] | None = None
 
     def checks(self) -> Checks:
-        return Checks(self.spec.later_uses, warn, WATCHED in os.environ)
+        return Checks(self.spec.later_uses, warn, WATCHED in os.environ, self.spec.is_guarded)
 
     def warn(self, text: str) -> None:
         """Adds a warning to the run."""
@@ -97,7 +99,7 @@ class Host:
             tick_covered=spec.tick_covered,
             states=spec.states,
         )
-        scope[WARN] = self.warn
+        scope[WARN] = refuse if spec.is_guarded else self.warn
         if spec.task.strict:
             scope[STRICT] = "parts"
         return scope

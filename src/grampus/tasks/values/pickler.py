@@ -13,7 +13,7 @@ from typing import Any
 from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.reports.run_warnings import warn
+from grampus.tasks.reports.run_warnings import refuse
 from grampus.tasks.values.carried_files import CarriedFiles, restore_path
 from grampus.tasks.values.ordered_sets import write_sets
 from grampus.tasks.values.value_pickler import ValuePickler
@@ -37,8 +37,8 @@ def library_of(kind: type) -> str:
 
 
 def refuse_lazy(kind: type) -> None:
-    """Raises TaskFailure for a query. Those of polars can be pickled, so outside a project they
-    only cause a warning, and published workflows keep working."""
+    """Raises TaskFailure for a query. Those of polars can be pickled, so a single file that was
+    published before the upgrade only gets a warning."""
     library = library_of(kind)
     if (method := _LAZY.get((library, kind.__name__))) is None:
         return
@@ -48,7 +48,7 @@ def refuse_lazy(kind: type) -> None:
     )
     if library != "polars" or IMPORT_PATH in os.environ:
         raise TaskFailure(text, (OUTPUT_NOT_KEPT,))
-    warn(text)
+    refuse(text, (OUTPUT_NOT_KEPT,))
 
 
 def refuse_scan(value: Any, files: CarriedFiles) -> None:

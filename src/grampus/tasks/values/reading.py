@@ -47,19 +47,20 @@ class ResultReader:
     def read_input(self, data: bytes | None, path: str | None) -> Any:
         """Returns an input of this task. Raises TaskFailure if a module for it is missing."""
         try:
-            return self.read(memoryview(bytearray(data or b"")) if path is None else _open(path))
+            value = self.read(memoryview(bytearray(data or b"")) if path is None else _open(path))
         except ModuleNotFoundError as error:
             raise missing_module(error) from error
         finally:
             self._warn_of_versions()
-            self._warn_of_missing_paths()
+        self._refuse_missing_paths()
+        return value
 
-    def _warn_of_missing_paths(self) -> None:
+    def _refuse_missing_paths(self) -> None:
         """Listing a missing folder with `glob` finds nothing, and raises no error."""
         if missing := next((path for path in self._temporary if not os.path.exists(path)), ""):
-            from grampus.tasks.reports.run_warnings import warn
+            from grampus.tasks.reports.run_warnings import refuse
 
-            warn(
+            refuse(
                 f"got the path {missing}, which doesn't exist here. A Path brings its content only"
                 " if it is in the folder of the task that returns it, not in a temporary directory"
             )

@@ -25,7 +25,7 @@ from grampus.domain.definition.polling import NOT_YET_EXIT
 from grampus.domain.run import OUTPUT_NOT_KEPT, Value
 from grampus.domain.templates.template import texts_in
 from grampus.domain.training.outcome import KeptFiles
-from grampus.domain.values.later_use import WATCHED_FILES
+from grampus.domain.values.later_use import DIFFERS, WATCHED_FILES
 from grampus.domain.values.trailer import read_trailer
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.disk_space import FULL_DISK, ROOM_TIMEOUT_S
@@ -205,7 +205,10 @@ class FileKeeper:
         loss, warnings = judge(folder, left_out, dangling, has_succeeded, self._mask)
         if has_succeeded:
             scratch = self._tracking.scratch_folder(staged.stem)
-            warnings += map(self._mask, _changes_to_inputs(scratch))
+            changes = list(map(self._mask, _changes_to_inputs(scratch)))
+            if changes and staged.invocation is not None and staged.invocation.is_guarded:
+                loss = loss or DIFFERS + changes.pop()
+            warnings += changes
         leftovers = [name for name, path in self._leftovers.items() if path not in kept]
         if withheld := {each.name for each in left_out if each.kind == "withheld"}:
             leftovers = [each for each in leftovers if find_credentials(each) not in withheld]

@@ -98,15 +98,38 @@ def _float(scope: Any, value: Any, default: Any = _NO_DEFAULT) -> Any:
 
 
 def _or_zero(scope: Any, number: Any, kind: type[int | float]) -> Any:
-    """The warning leaves out the value, which may be a part of a secret."""
     if number is not _NO_DEFAULT:
         return number
-    if warn := scope.get(WARN):
-        warn(
-            f"`| {kind.__name__}` replaced a value that isn't a number with 0. Correct the value,"
-            f" or write `| {kind.__name__}(0)` if you want that"
-        )
+    name = kind.__name__
+    _report(
+        scope,
+        f"`| {name}` got a value that isn't a number. Correct the value, or write `| {name}(0)` to"
+        " use 0 in its place",
+    )
     return kind(0)
+
+
+def _report(scope: Any, text: str) -> None:
+    """`text` has to leave out the value, which may be a part of a secret."""
+    if report := scope.get(WARN):
+        report(text)
+
+
+def _ordering(name: str, function: Callable[..., Any]) -> Callable[..., Any]:
+    """Returns `min`, `max` or `sort`, with a check that "9" doesn't count as more than "10"."""
+
+    @jinja2.pass_context
+    def ordered(scope: Any, values: Iterable[Any], *args: Any, **options: Any) -> Any:
+        values = list(values)
+        found = function(scope.environment, values, *args, **options)
+        if all(map(strict_values.is_number_text, values)):
+            right = function(scope.environment, list(map(float, values)), *args, **options)
+            if values and right != (list(map(float, found)) if name == "sort" else float(found)):
+                text = f"`| {name}` got numbers as strings, and orders them letter by letter"
+                _report(scope, f"{text}. Write `| map('int')` or `| map('float')` before it")
+        return found
+
+    return ordered
 
 
 def _field(value: Any, name: str) -> Any:
@@ -177,6 +200,9 @@ class _Sandbox(ImmutableSandboxedEnvironment):
             length, times = (left, right) if isinstance(right, Integral) else (right, left)
             if isinstance(length, str | list | tuple) and isinstance(times, Integral):
                 check_length(len(length) * int(times))
+                if length != "0" and strict_values.is_number_text(length):  # Zeros are padding.
+                    text = "`*` got a number as a string, and repeats its digits"
+                    _report(context, f"{text}. Convert it with `| int` or `| float`")
         if operator == "+" and isinstance(left, str | list) and isinstance(right, str | list):
             check_length(len(left) + len(right))
         if operator == "%" and not numbers:
@@ -258,6 +284,7 @@ def _environment() -> _Sandbox:
         **{name: _with_text_argument(filters[name]) for name in _TEXT_FILTERS},
         "raw": lambda value: Raw(to_text(to_native(value))),
         "file": file_of,
+        **{name: _ordering(name, filters[name]) for name in ("min", "max", "sort")},
         "int": _int,
         "float": _float,
         "shift": _shift,

@@ -52,6 +52,10 @@ def truth_or_presence(value: Any) -> Any:
     return truth(value) if isinstance(value, str) and _READS_AS_FALSE.fullmatch(value) else value
 
 
+def is_number_text(value: object) -> bool:
+    return isinstance(value, str) and "," not in value and bool(_NUMBER.fullmatch(value))
+
+
 def summand(value: Any) -> Any:
     """Returns a value to calculate with, unless it is a number as text: "10" + "9" is "109"."""
     if isinstance(value, str) and _NUMBER.fullmatch(value):

@@ -20,9 +20,11 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.tasks import runner
+from grampus.tasks.reports import run_warnings
 from grampus.tasks.reuse.log_descriptors import LogDescriptors
 from grampus.tasks.reuse.loop import MAX_DESCRIPTOR_GROWTH, MAX_MEMORY_GROWTH, find_leftovers
 from grampus.tasks.reuse.process_state import ProcessState
+from grampus.tasks.reuse.run.default_connection import DefaultConnection
 from grampus.tasks.reuse.run.destructors import has_destructors
 from grampus.tasks.reuse.run.exit_handlers import ExitHandlers, shortened
 from grampus.tasks.reuse.run.import_statements import ImportStatements
@@ -86,6 +88,7 @@ class Steps:
         #: The libraries that the project has imported since the last function was called.
         self._new_libraries: list[ModuleType] = []
         ImportStatements(folder, self._on_library)
+        self._duckdb = DefaultConnection()
         self._count = 0
         self.has_import_path = False
         self._holds_data = False
@@ -223,7 +226,11 @@ class Steps:
             return f"it changed {name}"
         if path := imports.find_used_temporary_path():
             return f"it wrote to the temporary path {path}, which the next step would share"
-        return changes.reason or imports.kept.find_prepared(imports.datasets)
+        if reason := changes.reason or imports.kept.find_prepared(imports.datasets):
+            return reason
+        # The steps of an earlier version may rely on each other's tables.
+        is_used = run_warnings.is_guarded and self._duckdb.is_used()
+        return "it used the default connection of DuckDB" if is_used else ""
 
     def _clean_up(self, step: Begin) -> str:
         """Prepares the process to wait. Returns why it can't, or ""."""
