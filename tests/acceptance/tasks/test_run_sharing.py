@@ -400,7 +400,7 @@ def test_no_step_gets_a_cached_file_of_an_older_version(user, top):
     load = "return load()", WRITES
     chain = user.run(write(1), load, write(2), load, top=top)
     assert chain.results()[1::2] == ["1", "2"]
-    assert "global or cache" in chain.process("s2").why_ended
+    assert "global or cache" in chain.process("s3").why_new
 
 
 def test_a_library_saves_with_the_last_step_and_a_late_write_is_reported(user):
@@ -640,4 +640,4 @@ def test_no_step_sees_what_another_did_to_the_default_connection_of_duckdb(user)
     )
     chain = user.run(*((body, env) for body in (own, own, add, add)), top="import duckdb")
     assert (chain.results(), chain.counts()) == ([1, 1, 1, 1], [0, 1, 2, 0])
-    assert "DuckDB" in chain.process("s3").why_new
+    assert "DuckDB" in chain.process("s2").why_ended

@@ -149,9 +149,7 @@ def test_only_json_reaches_a_workflow_that_was_published_on_its_own(client, tmp_
     path.write_text(APART)
     for each in load(path):
         client.apply_all([each])
-    result, warning = outcome("keys")
-    assert result == ["old", "1"]
-    assert "gets `value` as JSON" in warning
+    assert "gets `value` as JSON" in client.start("caller", {"kind": "keys"}, wait=True).reason
     refused = client.start("caller", {"kind": "opaque"}, wait=True)
     assert "Publish caller and callee together" in client.task(refused, "callee").reason
 
@@ -161,9 +159,7 @@ def test_only_json_reaches_a_workflow_that_was_published_on_its_own(client, tmp_
     path.write_text(APART.replace('"old"', '"newer"'))
     client.apply_all([loaded(path)["callee"]])
     assert outcome("json") == (["newer", "a"], "")
-    result, warning = outcome("keys")
-    assert result == ["old", 1]
-    assert "calls v1 of callee" in warning
+    assert "only v1 could run" in client.start("caller", {"kind": "keys"}, wait=True).reason
 
 
 def test_an_imported_workflow_is_tried_deployed_and_rolled_back_with_its_caller(

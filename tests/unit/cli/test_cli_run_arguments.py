@@ -72,3 +72,18 @@ def test_a_wrong_params_file_is_refused(tmp_path, text, message):
     (tmp_path / "p.yaml").write_text(text)
     with pytest.raises(InvalidInput, match=message):
         values_for(TYPED, given_params([], [str(tmp_path / "p.yaml")]))
+
+
+@pytest.mark.parametrize(
+    ("word", "cure"),
+    [("no", 'false or "no"'), ("10_000", '10000 or "10_000"'), ("{0: a}", "Put it in quotes")],
+)
+def test_a_word_that_may_mean_something_else_is_refused(tmp_path, word, cure):
+    def read(text):
+        (tmp_path / "p.yaml").write_text(f"options:\n  value: {text}\n")
+        flow = Workflow("w", (), (Param("options", "json"),))
+        return values_for(flow, given_params([], [str(tmp_path / "p.yaml")]))
+
+    with pytest.raises(InvalidInput, match=f"p.yaml:2: .*{cure}"):
+        read(word)
+    assert read(f"'{word}'") == {"options": {"value": word}}
