@@ -332,10 +332,12 @@ def test_dates_are_accepted_and_follow_a_rename_and_a_prune(grampus):
     grampus("alert add --on failed --for ods --run mail")
 
     file.write_text(PLAIN.format("stage") + daily + "renamed_from: ods")
+    assert "mail is scheduled after ods" in grampus("deploy", 4)
+    Path("workflows/mail.yaml").write_text(PLAIN.format("mail") + "schedule: {after: stage}")
     for said in grampus("deploy --dry-run"), grampus("deploy"):
         for part in (
-            "takes over from ods: 3 dates, its pause", "renamed to stage", "change that: mail",
-            "used again: mart", "but not stage: rule ", "stage doesn't get them: secrets.key",
+            "takes over from ods: 3 dates, its pause", "renamed to stage", "used again: mart",
+            "but not stage: rule ", "stage doesn't get them: secrets.key",
         ):  # fmt: skip
             assert said.count(part) == 1, said
     backfill = accept.replace("--accept", "")

@@ -171,7 +171,13 @@ def test_an_experiment_does_not_replace_a_project(tmp_path, monkeypatch, capsys)
         return code, " ".join(" ".join(texts).split())
 
     with found(tmp_path, monkeypatch), Client() as client:
-        run("deploy", one)
+        write(tmp_path, {"twice.py": b"def predict(x): return 2 * x"})
+        monkeypatch.chdir(tmp_path)
+        client.models.add("twice", "twice:predict")
+        run("deploy", write(one, {"m.yaml": b"service: m\nmodel: twice@1\nreplicas: 0"}))
+        assert run("service", "apply", one / "m.yaml")[0] == 0
+        outside = write(tmp_path / "lone", {"m.yaml": b"service: m\nmodel: twice@1"})
+        assert "belongs to the project one" in run("service", "apply", outside / "m.yaml")[1]
         for folder in (tmp_path / "lone", one):
             code, text = run("run", "start", write(folder, experiment) / "n.yaml")
             assert (code > 0, "project one" in text, "--trial" in text) == (True, True, True)

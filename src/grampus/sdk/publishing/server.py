@@ -15,16 +15,18 @@ from grampus import ids
 from grampus.domain.definition.version import OLDEST_DEFINITIONS
 from grampus.domain.required_version import describe_new_features, required_apply_version
 from grampus.domain.workflow import Workflow
-from grampus.errors import Forbidden, NotFound, Problem, VersionMismatch
+from grampus.errors import Forbidden, GrampusError, NotFound, Problem, VersionMismatch
 from grampus.http_client.transport import Transport, encode_json, time_to_check
 from grampus.sdk.answers import Applied, WorkflowInfo
 from grampus.sdk.http.documents import API, Documents
 from grampus.sdk.http.naming import segment
 from grampus.sdk.http.versions import UPGRADE, cluster_version, needing
-from grampus.sdk.loading.loaded import Loaded
+from grampus.sdk.loading.loaded import Loaded, ProjectName
+from grampus.sdk.loading.project.file import read_project_file
 from grampus.sdk.publishing.new_files import Source, check_unconfirmed
 from grampus.sdk.publishing.refusals import NOTHING, refusal, with_outcome
 from grampus.system.portable import relative_name
+from grampus.system.project_root import find_root
 
 
 class _AllApplied(Struct):
@@ -42,6 +44,14 @@ def needing_features(api: Documents, workflow: Workflow) -> AbstractContextManag
 
 def as_text(path: str) -> str:
     return os.fsencode(path).decode(errors="replace")
+
+
+def _project_around(loaded: Loaded) -> ProjectName | None:
+    """A model service has no files of its project, so loading it doesn't name one."""
+    if loaded.bundle is None and (root := find_root(loaded.source.parent)) is not None:
+        with suppress(GrampusError):
+            return ProjectName(read_project_file(root).name, root)
+    return None
 
 
 class Server:
@@ -96,7 +106,7 @@ class Server:
 
     def _project_file(self, loaded: Loaded) -> dict[str, Any]:
         """Returns the fields that say where it is declared, if the cluster knows them."""
-        if (project := loaded.project) is None:
+        if (project := loaded.project or _project_around(loaded)) is None:
             return {}
         if self._is_guarded is None:
             self._is_guarded = True

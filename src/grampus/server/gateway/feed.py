@@ -167,11 +167,11 @@ class GatewayFeed:
         if not self.process.pid:
             return b""
         id = next(self._ids)
-        answer = self._recent[id] = asyncio.get_running_loop().create_future()
+        self._recent[id] = asyncio.get_running_loop().create_future()
         self.process.send(GetRecent(id, service))
         try:
             async with asyncio.timeout(RECENT_TIMEOUT_S):
-                return await answer
+                return await self._recent[id]
         except TimeoutError:
             return b""
         finally:
