@@ -178,6 +178,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     #: It fails where it would give a wrong result or lose data. Versions that were published before
     #: the upgrade only warn.
     is_guarded: bool = False
+    #: The servers have MLflow, and its client in the task is to reach them by default.
+    has_mlflow: bool = False
 
     @property
     def dated_bundle(self) -> str | None:

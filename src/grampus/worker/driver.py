@@ -150,6 +150,7 @@ class Worker:
             ),
         )  # fmt: skip
         self._staged = workspace.staged
+        workspace.mlflow.find = self._staged.get
         # A task would wait forever for the worker that has its checkpoint.
         keeps_checkpoints = offer.checkpoint_dir is not None or not ephemeral
         self._folder_check = FolderCheck(folder, workspace.areas.common.preparation.write_error)
@@ -322,6 +323,7 @@ class Worker:
                             "recording that the worker is alive", workspace.power_cuts.run
                         ),
                         keep_running("syncing checkpoints", self._staged.sync_checkpoints),
+                        keep_running("relaying MLflow's requests", workspace.mlflow.run),
                         keep_running("ending visits", self._visits.run),
                         keep_running("sending late warnings", self._late_exits.run),
                         keep_running("sending logs", self._log_sender.run),

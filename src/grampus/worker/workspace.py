@@ -21,6 +21,7 @@ from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.side_work import contained
 from grampus.tasks.installer.variables import installer_environment, pack_settings
 from grampus.tasks.launch import LaunchSettings
+from grampus.worker.endpoints.mlflow_port import MlflowPort
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.gpus.monitor import GpuMonitor
@@ -124,6 +125,7 @@ class Workspace:
         self._room = DiskRoom(self.transfer)
         self.power_cuts = PowerCuts(folder, clock.now)
         self._ports, self._spark = Ports(), SparkServers(folder)
+        self.mlflow = MlflowPort(folder, authority)
         self._booked = BookedProcesses(self.gpus.inventory, self.gpus.check)
         paths = replace(offer.paths, cluster=cluster)
         self.areas = Areas(self._make_area, calls.isolation, paths, folder, offer.trusted_work)
@@ -168,6 +170,8 @@ class Workspace:
             around.refresh(self.areas.paths)
             view, variables = around.view, around.variables()
         contact, copies = ContactFile(given / "contact"), own / COPIES_FOLDER
+        if not name:
+            self.mlflow.contact = str(contact.path)
         breaks_ssh = view is not None and not view.has_mounts
         for_tasks = with_ssh(variables.tasks, given / "ssh", account_homes() if breaks_ssh else ())
         env = {**for_tasks, COPIES_VARIABLE: str(copies), CONTACT_VARIABLE: str(contact.path)}
@@ -214,6 +218,7 @@ class Workspace:
             datasets=datasets,
             homes=homes,
             spark=self._spark,
+            mlflow=self.mlflow,
             team=team,
             view=view,
         )

@@ -471,12 +471,71 @@ def test_a_notebook_is_connected(ground, laptop):
 
 CREATE = """
 import os, httpx
-token = {"Authorization": "Bearer " + os.environ["MLFLOW_TRACKING_TOKEN"]}
+token = {"Authorization": "Bearer " + os.getenv("MLFLOW_TRACKING_TOKEN", "none")}
 http = httpx.Client(base_url=os.environ["MLFLOW_TRACKING_URI"] + "/api/2.0/mlflow", headers=token)
 run = http.post("runs/create", json={"experiment_id": "0"}, timeout=100).json()["run"]["info"]
 point = {"run_id": run["run_id"], "key": "loss", "value": 0.5, "timestamp": 1}
 http.post("runs/log-metric", json=point).raise_for_status()
 """
+
+
+PLAIN = """
+import os, time
+from grampus import task, workflow
+
+@task(reuse="run", env={{"KEY": "{{{{ secrets.plain_key }}}}"}})
+def step(n):
+    import mlflow
+
+    print(mlflow.get_tracking_uri())
+    if n == 1:
+        open("{folder}/began", "w").close()
+        while not os.path.exists("{folder}/go"):
+            time.sleep(0.05)
+    mlflow.set_experiment("plain")
+    with mlflow.start_run():
+        mlflow.log_metric("n", n)
+        mlflow.log_param("key", os.environ["KEY"])
+        mlflow.log_text("hello", "a.txt")
+    return n + 1
+
+@task(env={{"MLFLOW_TRACKING_URI": "http://127.0.0.1:1"}})
+def elsewhere():
+    return os.environ["MLFLOW_TRACKING_URI"]
+
+@workflow
+def plain():
+    step(step(step(1)))
+    elsewhere()
+"""
+
+
+def test_a_task_without_the_option_reaches_the_experiment_even_after_a_restart(tmp_path):
+    ground = Ground(tmp_path)
+    flow = ground.write("plain.py", PLAIN.format(folder=tmp_path))
+    try:
+        (node := ground.start()).ready()
+        ground.wait_for_version()
+        with ground.client() as client:
+            client.secrets.put("plain_key", "correct-horse-battery")
+            run = client.start(flow)
+        until((tmp_path / "began").exists, 100)
+        node.kill()
+        with ground.up(), ground.client(200) as client:
+            (tmp_path / "go").touch()
+            run = client.wait(run)
+            assert (run.state, run.warnings) == ("SUCCEEDED", ()), run.reason
+            found = search(ground, "plain")
+            assert sorted(each["metrics"]["n"] for each in found) == [1, 2, 3]
+            assert {each["tags"]["grampus.run"] for each in found} == {run.id}
+            assert "horse" not in str(found)
+            assert client.result(run, "elsewhere") == "http://127.0.0.1:1"
+            uri = next(iter(client.logs(run, "step", stream="stdout"))).text.split()[0]
+            assert run.id not in uri
+            route = f"{uri}/api/2.0/mlflow/experiments/get?experiment_id=0"
+            assert httpx.get(route, trust_env=False).status_code == 401
+    finally:
+        ground.kill_all()
 
 
 def test_jobs_work_on_servers_without_a_usable_mlflow(tmp_path):
@@ -818,8 +877,12 @@ for trial in range(3):
     with mlflow.start_run(nested=True):
         mlflow.log_metrics({f"m{n}": trial for n in range(80)})
 for step in range(50):
-    mlflow.log_metrics({"bad*name": 0, "best": step}, step=step)
-os._exit(0)
+    mlflow.log_metrics({"best": step}, step=step)
+try:
+    mlflow.log_metric("acc@1", 0)
+except mlflow.MlflowException:
+    os._exit(0)
+os._exit(1)
 """
 
 
@@ -870,7 +933,7 @@ def test_roles_apply_to_laptops_and_tasks(ground, laptop):
         # A team's tasks can't read the files of this test.
         env = {"EARLIER": earlier, "PASSWORD": "{{ secrets.password }}"}
         run = train(ground, "etl_fit", "", shell=shlex.join(["python", "-c", JOB]), env=env)
-        inner = {"fit": {"shell": shlex.join(["python", "-c", CREATE]), "mlflow": True}}
+        inner = {"fit": {"shell": shlex.join(["python", "-c", CREATE])}}
         outer = {"call": {"workflow": {"name": "etl_inner"}}}
         for verb, name, tasks in (
             ("workflow apply", "etl_inner", inner),
@@ -881,8 +944,7 @@ def test_roles_apply_to_laptops_and_tasks(ground, laptop):
     assert [each["tags"].get("mlflow.user") for each in search(ground, "etl_inner")] == [
         "etl-author"
     ]
-    *trials, parent, task = search(ground, "etl_fit")
-    assert task["metrics"] == {"bad*name": 0}
+    *trials, parent = search(ground, "etl_fit")
     assert [len(each["metrics"]) for each in trials] == [80] * 3
     assert parent["metrics"] == {"best": 49}
     assert parent["tags"]["mlflow.user"] == "etl-author"
@@ -891,7 +953,6 @@ def test_roles_apply_to_laptops_and_tasks(ground, laptop):
     assert [each.path for each in laptop.list_artifacts(parent["id"])] == ["empty.txt"]
     shown = cli(ground, "run", "show", run, "-o", "json")
     assert "logs to the experiment etl_fit instead" in shown
-    assert "which MLflow refused" in shown
     assert "49" in cli(ground, "run", "metrics", run, "--metric", "best")
     del ground.env["GRAMPUS_TOKEN"]
 

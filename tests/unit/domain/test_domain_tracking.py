@@ -45,7 +45,9 @@ def test_nan_can_be_the_last_value_but_hides_no_extreme():
 def test_a_summary_always_fits_into_a_report():
     names = ["system/cpu", "x" * 200, *(f"m{number}" for number in range(300))]
     written = [json.dumps(dict.fromkeys(names, 1) | {"params": dict.fromkeys(names, ["y"] * 99)})]
-    assert len(list(StreamReader().points(written))) == MAX_NAMES
+    assert len(list(StreamReader().points(written))) == len(names)
+    crowded = json.dumps(dict.fromkeys(map(str, range(MAX_NAMES + 1)), 1))
+    assert len(list(StreamReader().points([crowded]))) == MAX_NAMES
     summary = msgspec.msgpack.decode(msgspec.msgpack.encode(summarize(written)), type=Summary)
     assert list(summary.metrics) == names[2:52]
 

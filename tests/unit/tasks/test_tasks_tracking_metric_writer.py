@@ -106,7 +106,8 @@ def test_resuming_without_steps_gets_a_warning(file, monkeypatch, capsys, attemp
     assert capsys.readouterr().err.count("pass step=") == warnings
 
 
-def test_thinning_and_too_many_names_warn_on_the_run(file, clock):
+def test_thinning_and_too_many_names_warn_on_the_run(file, clock, monkeypatch):
+    monkeypatch.setattr(metric_writer, "MAX_NAMES", 200)
     for step in range(500):
         metric_writer.log_metrics({f"m{number}": step for number in range(201)})
     warnings = [line for line in file.read_text().splitlines() if '"warning"' in line]

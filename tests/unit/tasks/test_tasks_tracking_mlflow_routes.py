@@ -90,7 +90,7 @@ def test_a_large_search_warns_only_if_no_experiment_has_its_trials(client, has_e
     reader = StreamReader()
     summary = summarize(stream, reader, is_job=True)
     assert {"w", "trial-0/w"} <= set(summary.params)
-    assert client.writer.warn.called != has_experiments
+    assert not client.writer.warn.called
     assert any(find_omissions(reader, summary)) != has_experiments
 
 

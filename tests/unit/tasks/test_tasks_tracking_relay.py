@@ -18,6 +18,7 @@ from grampus.tasks.secret_values import SecretValues
 from grampus.tasks.tracking.mlflow_launch import _read_secrets
 from grampus.tasks.tracking.mlflow_runs import MlflowError, as_pairs, read_pairs
 from grampus.tasks.tracking.relay import exit_plugin, outbox
+from grampus.tasks.tracking.relay.batch_rules import check_batch
 from grampus.tasks.tracking.relay.requests import TaskRelay
 from grampus.tasks.tracking.relay.resuming import EarlierValues, choose_run, find_runs, resume_key
 
@@ -51,15 +52,24 @@ def test_batches_stay_within_the_limits_of_mlflow():
     assert box.count == 0
 
 
-def test_values_wait_for_a_server_up_to_a_limit(monkeypatch):
+def test_a_full_outbox_waits_for_a_server_and_drops_nothing(monkeypatch):
     monkeypatch.setattr(outbox, "MAX_HELD", 3)
     box, ask, warnings = new_outbox(side_effect=[error(503), {}])
-    box.add("a", {"metrics": items(2), "tags": items(1)})
+    box.add("a", {"metrics": items(2)})
+    box.make_room()
+    box.add("a", {"tags": items(1)})
     with pytest.raises(MlflowError):
-        box.flush()
-    box.add("a", {"metrics": items(1)})
-    box.flush()
-    assert (ask.call_args.args[2]["metrics"], len(warnings)) == (items(2), 1)
+        box.make_room()
+    box.make_room()
+    assert (ask.call_args.args[2]["metrics"], box.count, warnings) == (items(2), 0, [])
+
+
+@pytest.mark.parametrize("kind", ["metrics", "params", "tags"])
+@pytest.mark.parametrize("name", ["acc@1", "a//b", "a/", "/a", "..a", ".", "", "x" * 251])
+def test_a_name_that_mlflow_would_refuse_is_refused_at_the_call(kind, name):
+    check_batch({kind: [{"key": "val/top-1 é:x_."}, {"key": "x" * 250}]})
+    with pytest.raises(MlflowError):
+        check_batch({kind: [{"key": "loss"}, {"key": name}]})
 
 
 def test_what_is_added_while_a_batch_is_sent_is_not_lost():
@@ -249,7 +259,7 @@ def test_losing_the_race_for_a_new_experiment_is_no_mistake(task, has_looked):
         task.call("experiments/get-by-name", "GET", experiment_name="new" if has_looked else "x")
     task.errors["experiments/create"] = error(400, "RESOURCE_ALREADY_EXISTS")
     assert task.call("experiments/create", name="new") == {"experiment_id": "7"}
-    assert len(task.stream().warnings) == (not has_looked)
+    assert not task.stream().warnings
 
 
 def point(step, at=20, **more):

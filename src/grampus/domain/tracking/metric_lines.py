@@ -18,7 +18,9 @@ import msgspec
 from grampus.domain.tracking.stored_paths import STORED_FIELD
 
 #: Maximum number of names in an attempt, and maximum length of a name.
-MAX_NAMES, MAX_NAME_LENGTH = 200, 250
+MAX_NAMES, MAX_NAME_LENGTH = 10_000, 250
+#: The console charts only the first names.
+MAX_CHARTS = 200
 #: Names of the worker's own samples begin with this.
 SYSTEM = "system/"
 #: A line with text in this field is a warning for the run.

@@ -33,6 +33,17 @@ REPLACES_FIELD = "grampus_replaces"
 JOINED_TAG = "grampus.joined/"
 #: A JSON list of the params that a run has from its sweep, and not from its code.
 SWEEP_TAG = "grampus.sweep_params"
+#: The tracking URI that a worker offers an attempt. Its runner passes that on to MLflow's client,
+#: because only variables with this prefix can differ between the forks or attempts of a process.
+OFFER_VARIABLE = "GRAMPUS_MLFLOW"
+URI_VARIABLE = "MLFLOW_TRACKING_URI"
+#: Tells the relay of an attempt that isn't guarded to only warn of names that MLflow refuses.
+UNCHECKED_VARIABLE = "GRAMPUS_MLFLOW_UNCHECKED"
+
+
+def client_variables(uri: str) -> dict[str, str]:
+    # The client would print links to pages that this address doesn't have.
+    return {URI_VARIABLE: uri, "MLFLOW_SUPPRESS_PRINTING_URL_TO_STDOUT": "true"}
 
 
 def read_sweep_tag(text: str | None) -> set[str]:

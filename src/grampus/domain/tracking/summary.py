@@ -63,7 +63,7 @@ def find_omissions(reader: StreamReader, summary: Summary) -> Iterator[str]:
     if reader.skipped_names:
         yield (
             f"has no curve for {_listed(list(reader.skipped_names))}: values must be numbers, and"
-            f" an attempt can log {MAX_NAMES} metrics"
+            f" an attempt can log {MAX_NAMES:,} metrics"
         )
     missing = [name for name in reader.names if name not in summary.metrics]
     missing += [name for name in reader.params if name not in summary.params]

@@ -12,6 +12,8 @@ import asyncio
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
+from functools import cache
+from importlib.util import find_spec
 from typing import NamedTuple, Protocol
 
 import msgspec
@@ -156,6 +158,15 @@ class RunContext(NamedTuple):
     is_called: bool
     covered: int | None
     is_guarded: bool
+
+
+@cache
+def _has_mlflow() -> bool:
+    if find_spec("mlflow") is None:
+        return False
+    from grampus.tasks.installer.extras import has_packages, unsupported_versions
+
+    return has_packages("mlflow") and not unsupported_versions("mlflow")
 
 
 class AssignmentBuilder:
@@ -330,6 +341,7 @@ class AssignmentBuilder:
                 is_last_step=is_last_step,
                 is_format_3=workflow.data_rules == 3,
                 is_guarded=run.is_guarded,
+                has_mlflow=run.is_guarded and _has_mlflow(),
                 outlined=self._is_outlined(run, task),
                 files=files,
                 member_files=member_files,

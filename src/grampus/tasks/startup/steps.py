@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from grampus.domain.definition.import_path import import_path
+from grampus.domain.tracking.mlflow_address import OFFER_VARIABLE, URI_VARIABLE, client_variables
 from grampus.domain.workflow import Python
 from grampus.tasks.cache.hints import watch_imports
 from grampus.tasks.secret_values import receive_secrets
@@ -52,6 +53,13 @@ def is_new_batch(host: Host) -> bool:
     assert isinstance(host.spec.task.action, Python)
     is_imported = host.spec.task.action.call.partition(":")[0] in sys.modules
     return host.hooks is None and not is_imported and runs_batch(host.spec)
+
+
+def connect_mlflow(host: Host) -> None:
+    """An import in a shared process may have named another server."""
+    offer = os.environ[OFFER_VARIABLE]
+    if os.environ.get(URI_VARIABLE, offer).endswith(offer.rpartition("@")[2]):
+        os.environ.update(client_variables(offer))
 
 
 def prepare_process(host: Host) -> None:

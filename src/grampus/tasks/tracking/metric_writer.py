@@ -174,7 +174,7 @@ class MetricWriter:
 
     def _new_curve(self, name: str) -> _Curve | None:
         if len(self._curves) >= MAX_NAMES:
-            self.warn(f"only the first {MAX_NAMES} names of metrics are recorded")
+            self.warn(f"only the first {MAX_NAMES:,} names of metrics are recorded")
             return None
         curve = self._curves[name] = _Curve(name)
         return curve

@@ -131,8 +131,6 @@ class MlflowRoutes:
         self._experiments.setdefault(id, (fields["name"], {}))
         for tag in fields.get("tags", ()):
             self._tag_experiment(tag | {"experiment_id": id})
-        if fields.get("artifact_location"):
-            self._writer.warn("MLflow's artifact_location is ignored: see the task's files instead")
         return {"experiment_id": id}
 
     def _tag_experiment(self, fields: Fields) -> Fields:
@@ -270,15 +268,18 @@ class MlflowRoutes:
 
     def _has_room_for(self, name: str) -> bool:
         """Leaves some of the stream's names to the first run, which often logs its result last."""
-        if name not in self._prefixed and len(self._prefixed) >= _MAX_PREFIXED:
+        if name not in self._prefixed and len(self._prefixed) >= self._most_prefixed():
             self._note_crowded()
             return False
         self._prefixed.add(name)
         return True
 
+    def _most_prefixed(self) -> int:
+        return _MAX_PREFIXED
+
     def _note_crowded(self) -> None:
         self._writer.warn(
-            f"the task's charts show only {_MAX_PREFIXED} metrics of its nested MLflow runs."
+            f"the task records only {_MAX_PREFIXED:,} metrics of its nested MLflow runs."
             " With MLflow on the servers, `grampus experiment runs` shows them all"
         )
 

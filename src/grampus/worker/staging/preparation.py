@@ -116,6 +116,7 @@ class Preparation:
             reports=ImportReports(own / "imports"),
             team=stores.team,
             view=stores.view,
+            mlflow=stores.mlflow,
         )
         #: By the number of their attempt, until that is released.
         self._needs: dict[int, list[Need]] = {}

@@ -6,6 +6,7 @@ from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 
+from grampus.domain.tracking.metric_lines import MAX_CHARTS
 from grampus.domain.tracking.mlflow_address import JOINED_TAG, SWEEP_TAG, read_sweep_tag
 from grampus.tasks.tracking.metric_writer import MetricWriter
 from grampus.tasks.tracking.mlflow_routes import MlflowRoutes
@@ -59,6 +60,9 @@ class Mirror(MlflowRoutes):
             if "run_id" not in fields or self.knows(fields["run_id"]):
                 with suppress(MlflowError):  # It may be the model of another task.
                     self.answer(method, f"/api/2.0/mlflow/{route}", fields)
+
+    def _most_prefixed(self) -> int:
+        return MAX_CHARTS - 30
 
     def _note_crowded(self) -> None:
         """Nothing is lost: each nested run is a row of its experiment."""

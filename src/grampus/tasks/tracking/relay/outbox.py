@@ -27,13 +27,13 @@ class Outbox:
         self.count = 0
         self._lock, self._sending = threading.Lock(), threading.Lock()
 
+    def make_room(self) -> None:
+        """If it is full, this waits for a server. Raises MlflowError if none answers."""
+        if self.count >= MAX_HELD:
+            self.flush()
+
     def add(self, run: str, batch: Fields) -> None:
         with self._lock:
-            if self.count >= MAX_HELD:
-                self._warn(
-                    f"the experiment lacks some values: {MAX_HELD:,} were waiting for a server"
-                )
-                return
             for kind, items in self._held.setdefault(run, {kind: [] for kind in KINDS}).items():
                 items += batch.get(kind, ())
                 self.count += len(batch.get(kind, ()))

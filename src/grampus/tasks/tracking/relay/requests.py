@@ -6,7 +6,7 @@ import os
 import shutil
 import sys
 import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import IO, Any
@@ -20,6 +20,7 @@ from grampus.domain.tracking.mlflow_address import (
     LEFT_OPEN_TAG,
     RESUME_KEY_TAG,
     RESUMED_TAG,
+    UNCHECKED_VARIABLE,
     attempt_name,
 )
 from grampus.tasks.masking.masks import Masks
@@ -34,6 +35,7 @@ from grampus.tasks.tracking.mlflow_runs import (
     own_task,
     read_pairs,
 )
+from grampus.tasks.tracking.relay.batch_rules import check_batch
 from grampus.tasks.tracking.relay.mirror import PREFIX_TAG, Mirror
 from grampus.tasks.tracking.relay.outbox import Outbox
 from grampus.tasks.tracking.relay.resuming import (
@@ -100,25 +102,86 @@ class Relay:
         return self._masks.mask_text(value) if isinstance(value, str) else value
 
 
-class TaskRelay(Relay):
+class WorkflowRelay(Relay):
+    """Lets a task log even if it may not use the experiment that its code names."""
+
+    def __init__(
+        self,
+        servers: Servers,
+        masks: Masks | None,
+        tags: dict[str, str],
+        warn: Callable[[str], None],
+    ) -> None:
+        """`tags` say which task it is."""
+        super().__init__(servers, {})
+        self._masks, self._tags, self._warn = masks and masks.for_data(), tags, warn
+        #: The experiment that stands in for each one that the task may not use, by ID.
+        self._stand_ins: dict[str, str] = {}
+
+    def _choose(self, method: str, target: str, route: str, fields: Fields) -> Fields:
+        """Uses the workflow's experiment in place of one that the task may not use."""
+        id = fields.get("experiment_id", "")
+        try:
+            return super().answer(method, target, fields)
+        except MlflowError as error:
+            if error.code == "RESOURCE_ALREADY_EXISTS":
+                # Members of a gang or a sweep race between looking for it and creating it.
+                return {"experiment_id": self._experiment(fields["name"])["experiment_id"]}
+            is_needed = method == "POST" or id in ("0", os.environ.get("MLFLOW_EXPERIMENT_ID"))
+            if not (error.status == 403 or (error.status == 404 and is_needed)):
+                raise
+            own = self._experiment(self._tags["grampus.workflow"])
+            if id != "0":
+                self._warn(f"MLflow logs to the experiment {own['name']} instead: {error}")
+        self._stand_ins[id] = own["experiment_id"]
+        chosen = {"experiment_id": own["experiment_id"]}
+        if route.startswith("experiments/"):
+            return {"experiment": own} if method == "GET" else chosen
+        return super().answer(method, target, fields | chosen)
+
+    def _experiment(self, name: str) -> Fields:
+        """Returns an experiment, which it creates if necessary."""
+        try:
+            self.servers.ask("POST", f"{_API}experiments/create", {"name": name})
+        except MlflowError as error:
+            if error.code != "RESOURCE_ALREADY_EXISTS":
+                raise
+        target = f"{_API}experiments/get-by-name?{urlencode({'experiment_name': name})}"
+        return dict(self.servers.ask("GET", target, {})["experiment"])
+
+
+class DirectRelay(WorkflowRelay):
+    """For a task without `mlflow`. It keeps nothing, so each call waits for the cluster."""
+
+    def answer(self, method: str, target: str, fields: Fields) -> Fields:
+        route = urlsplit(target).path.removeprefix(_API)
+        if route == "experiments/create":
+            fields.pop("artifact_location", None)  # The cluster keeps artifacts.
+        elif route in ("runs/create", "logged-models"):
+            fields.pop(CALLER_FIELD, None)
+            fields["tags"] = _with_own(fields, self._tags)
+        if route in _CHOOSING:
+            return self._choose(method, target, route, fields)
+        return super().answer(method, target, fields)
+
+
+class TaskRelay(WorkflowRelay):
     """Also logs in the background, and keeps a copy with the task. What a task can do on a cluster
     without MLflow gives at most a warning here."""
 
     def __init__(
         self, servers: Servers, secrets: Mapping[str, str], metrics: str, artifacts: str
     ) -> None:
-        super().__init__(servers, secrets)
         self._writer = writer = MetricWriter(metrics)
-        self._tags = {
+        tags = {
             f"grampus.{name}": os.environ[f"GRAMPUS_{name.upper()}"]
             for name in ("run", "task", "workflow")
         }
+        super().__init__(servers, Masks(secrets) if secrets else None, tags, writer.warn)
         self._mirror = Mirror(writer, artifacts, self._tags)
         self.outbox = Outbox(servers, writer.warn)
         #: Takes over if the task resumes a run that began without the cluster's MLflow.
         self._local, self._is_local = MlflowRoutes(writer, artifacts), False
-        #: The experiment that stands in for each one that the task may not use, by ID.
-        self._stand_ins: dict[str, str] = {}
         self._creating = threading.Lock()
         self._attempt = {ATTEMPT_TAG: os.environ["GRAMPUS_ATTEMPT"]}
         self._name = attempt_name(
@@ -135,8 +198,6 @@ class TaskRelay(Relay):
         #: For each new run of this attempt, by its key: the interrupted runs that it passed over.
         self._candidates: dict[str, list[str]] = {}
         self._has_checkpoint = may_resume()
-        #: The names of the experiments that the client has looked up.
-        self._looked_up: set[str] = set()
         self.stop = StopRequest()
         #: The runs that have ended after the notice, but before `should_stop` reported it.
         self._ended_unaware: list[str] = []
@@ -190,6 +251,9 @@ class TaskRelay(Relay):
                 self._ended_unaware.append(run)
 
     def _log(self, run: str, batch: Fields) -> None:
+        if UNCHECKED_VARIABLE not in os.environ:
+            check_batch(batch)
+        self.outbox.make_room()
         earlier, points = self._earlier.get(run), batch.get("metrics", ())
         new = [point for point in points if not (earlier and earlier.is_repeat(point))]
         self._mirror.answer(
@@ -241,10 +305,8 @@ class TaskRelay(Relay):
             fields["experiment_ids"] = [
                 self._stand_ins.get(id, id) for id in fields["experiment_ids"]
             ]
-        if route == "experiments/create" and fields.pop("artifact_location", None):
-            self._writer.warn("MLflow's artifact_location is ignored: the cluster keeps artifacts")
-        if route == "experiments/get-by-name":
-            self._looked_up.add(fields.get("experiment_name", ""))
+        if route == "experiments/create":
+            fields.pop("artifact_location", None)  # The cluster keeps artifacts.
         if route == "runs/create":
             return self._create_run(target, fields)
         if route == "logged-models":  # Its run may be that of another task.
@@ -318,39 +380,6 @@ class TaskRelay(Relay):
             self._mirror.adopt(run | {"data": run.get("data", {}) | {"params": []}}, fields)
             if self._mirror.knows(id):
                 self._earlier[id] = EarlierValues(run, self._writer.warn, self._has_checkpoint)
-
-    def _choose(self, method: str, target: str, route: str, fields: Fields) -> Fields:
-        """Uses the workflow's experiment in place of one that the task may not use."""
-        id = fields.get("experiment_id", "")
-        try:
-            return super().answer(method, target, fields)
-        except MlflowError as error:
-            if error.code == "RESOURCE_ALREADY_EXISTS":
-                # Members of a gang or a sweep race between looking for it and creating it.
-                if (name := fields["name"]) not in self._looked_up:
-                    self._writer.warn(f"the experiment {name} already exists, and is reused")
-                return {"experiment_id": self._experiment(name)["experiment_id"]}
-            is_needed = method == "POST" or id in ("0", os.environ.get("MLFLOW_EXPERIMENT_ID"))
-            if not (error.status == 403 or (error.status == 404 and is_needed)):
-                raise
-            own = self._experiment(self._tags["grampus.workflow"])
-            if id != "0":
-                self._writer.warn(f"MLflow logs to the experiment {own['name']} instead: {error}")
-        self._stand_ins[id] = own["experiment_id"]
-        chosen = {"experiment_id": own["experiment_id"]}
-        if route.startswith("experiments/"):
-            return {"experiment": own} if method == "GET" else chosen
-        return super().answer(method, target, fields | chosen)
-
-    def _experiment(self, name: str) -> Fields:
-        """Returns an experiment, which it creates if necessary."""
-        try:
-            self.servers.ask("POST", f"{_API}experiments/create", {"name": name})
-        except MlflowError as error:
-            if error.code != "RESOURCE_ALREADY_EXISTS":
-                raise
-        target = f"{_API}experiments/get-by-name?{urlencode({'experiment_name': name})}"
-        return dict(self.servers.ask("GET", target, {})["experiment"])
 
     def upload(self, target: str, file: IO[bytes]) -> None:
         if (path := self._mirror.file_of(unquote(target.removeprefix(ARTIFACT_ROUTE)))) is None:

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import base64
 import os
+import socket
 import tempfile
 import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import NamedTuple, cast
 
 from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE, TASK_USER
 from grampus.tasks.reports.run_warnings import warn
@@ -30,6 +34,16 @@ class RelayServer(LoopbackServer):
         # again, both would be carried out after the outage.
         timeout = os.environ.get(_TIMEOUT_VARIABLE, str(_WEEK_S))
         return super().variables() | {_TIMEOUT_VARIABLE: timeout}
+
+    def answer(self, method: str, target: str, fields: Fields) -> Fields:
+        return _Relayed(self.relay, self.scratch).answer(method, target, fields)
+
+
+class _Relayed(NamedTuple):
+    """What a handler needs of its server."""
+
+    relay: Relay
+    scratch: str | None
 
     def answer(self, method: str, target: str, fields: Fields) -> Fields:
         try:
@@ -88,6 +102,24 @@ class _Handler(Handler):
                     raise ValueError("the request is incomplete")
                 left -= file.write(piece)
             self.server.relay.upload(self.path, file)
+
+
+def serve_connection(
+    sock: socket.socket, find: Callable[[str], Relay | None], scratch: str
+) -> None:
+    """Answers the requests on one connection, each with the relay that `find` returns for its
+    password. Raises OSError."""
+
+    class SharedHandler(_Handler):
+        def _check_login(self) -> None:
+            relay, login = None, self.headers.get("Authorization", "").removeprefix("Basic ")
+            with suppress(ValueError):
+                relay = find(base64.b64decode(login).decode().partition(":")[2])
+            if relay is None:
+                raise MlflowError(401, "UNAUTHENTICATED", "this address belongs to no running task")
+            self.server = cast("RelayServer", _Relayed(relay, scratch))
+
+    SharedHandler(sock, sock.getpeername(), cast("RelayServer", None))
 
 
 def connect_notebook(secrets: Mapping[str, str]) -> None:

@@ -21,13 +21,19 @@ from msgspec.structs import replace
 from grampus.domain.airflow.homes import UNUSED_HOME
 from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.spark import bare_submit_warning
+from grampus.domain.tracking.mlflow_address import (
+    OFFER_VARIABLE,
+    UNCHECKED_VARIABLE,
+    URI_VARIABLE,
+    client_variables,
+)
 from grampus.domain.training.checkpoint_paths import RESUMED_VARIABLE
 from grampus.domain.training.engines import ENGINE_SECRET
 from grampus.domain.training.images import read_mount
 from grampus.domain.training.job_files import JOB_TASK, max_kept
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
 from grampus.domain.training.outcome import FIRST_RUN
-from grampus.domain.workflow import Http, Python, Score, Task
+from grampus.domain.workflow import Http, Notebook, Python, Score, Shell, Task
 from grampus.protocol import Invocation
 from grampus.system import kept_release
 from grampus.system.http_proxy import proxy_exceptions
@@ -46,6 +52,7 @@ from grampus.tasks.tracking import mlflow_launch
 from grampus.tasks.tracking.mlflow_launch import SECRETS_VARIABLE
 from grampus.worker.cache.task_cache import TaskCache
 from grampus.worker.core.journal_state import FolderRecord, SparkAccess
+from grampus.worker.endpoints.mlflow_port import MlflowPort
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.process.warden_messages import WarmLibraries, WarmModule
@@ -109,6 +116,7 @@ class LaunchSteps:
     reports: ImportReports
     team: TeamFolders | None = None
     view: TeamView | None = None
+    mlflow: MlflowPort | None = None
     sharing: RunSharing = field(default_factory=RunSharing)
 
     def build(self, staged: StagedAttempt, folder: str, bundle: str | None) -> Process:
@@ -139,6 +147,7 @@ class LaunchSteps:
             (task.files or task.mlflow or max_kept(task.env), self._keep_files),
             (task.mlflow, self._add_mlflow),
             (staged.miss, self._add_cache_watcher),
+            (invocation.has_mlflow and not task.mlflow, self._offer_mlflow),
         )
         process = self._make_command(attempt, used)
         for applies, step in steps:
@@ -354,8 +363,21 @@ class LaunchSteps:
     def _add_mlflow(self, attempt: _Attempt, process: Process) -> Process:
         if attempt.staged.has_secrets and process.spec is None:
             process.env[SECRETS_VARIABLE] = msgspec.json.encode(attempt.invocation.secrets).decode()
+        if not attempt.invocation.is_guarded:
+            process.env[UNCHECKED_VARIABLE] = "1"
         argv = mlflow_launch.argv(attempt.shown, process.argv)
         return replace(process, argv=argv, why_no_fork="it sets `mlflow`")
+
+    def _offer_mlflow(self, attempt: _Attempt, process: Process) -> Process:
+        """Leads MLflow's client to the cluster, unless the task or its worker names a server."""
+        task = attempt.task
+        names_server = URI_VARIABLE in process.env or URI_VARIABLE in task.env
+        if self.mlflow is None or attempt.invocation.api is None or names_server:
+            return process
+        if task.airflow is None and isinstance(task.action, Shell | Python | Notebook):
+            uri = self.mlflow.address_for(attempt.staged)
+            process.env.update({OFFER_VARIABLE: uri} if process.spec else client_variables(uri))
+        return process
 
     def _add_cache_watcher(self, attempt: _Attempt, process: Process) -> Process:
         staged = attempt.staged

@@ -13,6 +13,7 @@ from grampus.tasks.launch import LaunchSettings, plan
 from grampus.worker.cache.task_cache import Hit, TaskCache
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.core.journal_state import Launched
+from grampus.worker.endpoints.mlflow_port import MlflowPort
 from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.airflow_homes import AirflowHomes
@@ -54,6 +55,7 @@ class Stores:
     booked: BookedProcesses
     team: TeamFolders | None = None
     view: TeamView | None = None
+    mlflow: MlflowPort | None = None
     #: By stem: the attempts that a change to their environment may have reached.
     exposed: dict[str, SealedFolder] = field(default_factory=dict)
 
