@@ -6,6 +6,7 @@ import zipfile
 import pytest
 
 from grampus.domain.credential_files import find_credentials
+from grampus.errors import InvalidInput
 from grampus.sdk.checkout.file_rule import FileRule
 from grampus.sdk.loading.load import load
 from grampus.tasks.notebook.working_copy.places import list_upload
@@ -53,9 +54,11 @@ def load_single_file(folder, command, include=()):
 
 @pytest.mark.parametrize("name", CREDENTIALS)
 def test_a_single_file_sends_one_only_if_include_names_it(folder, name):
-    sent, notes = load_single_file(folder, f". ./{name}")
-    assert sent == []
-    assert f"only if `include` names them: {name}." in notes
+    if name.startswith(".git/"):  # Commands often name it, and do without it.
+        assert load_single_file(folder, f". ./{name}")[0] == []
+    else:
+        with pytest.raises(InvalidInput, match="grampus secret put"):
+            load_single_file(folder, f". ./{name}")
     assert load_single_file(folder, f". ./{name}", [name]) == ([name], "")
 
 

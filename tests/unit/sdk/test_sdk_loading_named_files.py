@@ -80,16 +80,15 @@ def test_paths_in_variables_and_arguments_travel(folder: Path) -> None:
     call = {"call": "json:loads", "args": {"s": ["data/a.csv", "data", "{{ params.x }}"]}}
     loaded = read(folder, {"x": "data/b 2.csv"}, python=call)
     assert names(loaded) == ["data/a.csv", "data/b 2.csv"]
-    assert names(read(folder, shell="cat $X", env={"X": ".hidden/x.csv"})) == []
+    with pytest.raises(InvalidInput, match=r"names \.hidden/x"):
+        read(folder, shell="cat $X", env={"X": ".hidden/x.csv"})
 
 
-def test_what_is_too_large_is_left_out_with_a_note(folder: Path) -> None:
+def test_what_is_too_large_is_refused(folder: Path) -> None:
     with (folder / "data/genome.fa").open("wb") as file:
         file.truncate(BUNDLE_LIMIT + 1)
-    loaded = read(folder, {"x": "data/genome.fa"}, shell="cp {{ params.x }} /tmp; cat data/a.csv")
-    assert names(loaded) == ["data/a.csv"]
-    (note,) = loaded.notes
-    assert "data/genome.fa is not sent to workers: a bundle has at most 16 MiB" in str(note)
+    with pytest.raises(InvalidInput, match="fa is not sent to workers: a bundle has at most 16"):
+        read(folder, {"x": "data/genome.fa"}, shell="cp {{ params.x }} /tmp; cat data/a.csv")
 
 
 def test_what_has_to_be_there_comes_first(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -103,17 +102,14 @@ def test_what_has_to_be_there_comes_first(folder: Path, monkeypatch: pytest.Monk
     monkeypatch.syspath_prepend(str(library))
     (folder / "tool.py").write_text("import lib")
     command = "python tool.py; cat $X needed.bin"
-    loaded = read(folder, shell=command, env={"X": "likely.bin"})
+    loaded = read(folder, shell=command, env={"X": "likely.bin"}, scratch=["likely.bin"])
     assert names(loaded) == ["needed.bin", "tool.py"]
     found = [note.message.partition(":")[0] for note in loaded.notes]
     (folder / "needed.bin").unlink()
     (whole,) = load(folder)
     assert "likely.bin" in names(whole)
     assert [note.message.partition(":")[0] for note in whole.notes] == found[:1]
-    assert found == [
-        "the package `lib` is not sent to workers",
-        "likely.bin is not sent to workers",
-    ]
+    assert found == ["the package `lib` is not sent to workers"]
 
 
 @pytest.mark.parametrize(

@@ -33,5 +33,6 @@ def test_modules_and_files_of_the_cells_are_bundled(tmp_path):
         (folder / name).write_text(text)
     task = "{notebook: {file: nb/report.ipynb, params: {source: given.csv}}}"
     (folder / "w.yaml").write_text(f"workflow: w\ntasks: {{a: {task}}}")
+    (folder / ".grampusignore").write_text(".env")
     (loaded,) = load(folder / "w.yaml")
     assert set(zipfile.ZipFile(io.BytesIO(loaded.bundle)).namelist()) - {"w.yaml"} == set(needed)

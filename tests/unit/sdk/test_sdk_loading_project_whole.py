@@ -276,7 +276,7 @@ def test_a_local_sub_workflow_adds_no_warning_about_ignore_files(tmp_path: Path)
         ("cd $DBT && cd conf && ls .. low.db", []),
         ("cd /tmp && ls .. top.db", []),
         ("cd; ls ..", []),
-        ("cd conf && cat low.db top.db ../top.db", ["low.db", "../top.db"]),
+        ("cd conf && cat low.db top.db ../top.db", ["conf/low.db", "top.db"]),
         ("(cd conf && ls ..) && cat top.db", ["top.db"]),
         ("echo cd conf; ls ..", [".."]),
     ],
@@ -285,8 +285,54 @@ def test_the_paths_of_a_command_follow_cd(tmp_path: Path, command: str, unsent: 
     text = f"workflow: plain\ntasks: {{a: {{shell: {json.dumps(command)}}}}}"
     files = {".gitignore": "*.db", "top.db": "", "conf/low.db": "", "flows/plain.yaml": text}
     write_files(tmp_path, FILES | files)
-    (loaded,) = load_project(open_project(tmp_path))
-    assert re.findall(r"(\S+) isn't sent", "\n".join(map(str, loaded.notes))) == unsent
+    try:
+        said = load_project(open_project(tmp_path))[0].notes
+    except InvalidInput as error:
+        said = error.problems
+    assert re.findall(r"(\S+?)(?:, which)? isn't sent", "\n".join(map(str, said))) == unsent
+
+
+NAMING = """
+from grampus import shell, task, workflow
+@task({options})
+def total():
+    return {code}
+@workflow({include})
+def w():
+    total()
+    shell("cat {word}", name="cat")
+"""
+
+
+@pytest.mark.parametrize("is_project", [True, False])
+@pytest.mark.parametrize(
+    ("given", "ignored", "refused"),
+    [
+        ({"code": "glob('data/*.csv')"}, "", "data/a.csv"),
+        ({"code": "open(f'data/{1}.csv')"}, "", "data"),
+        ({"code": "load_dotenv('.env')"}, "", ".env"),
+        ({"word": "data/*.csv"}, "", "data/a.csv"),
+        ({"word": ".env"}, "", ".env"),
+        ({"word": ".env", "include": "include=['.env']"}, "", ""),
+        ({"code": "glob('data/*.csv')", "include": "include=['data']"}, "", ""),
+        ({"code": "glob('data/*.csv')"}, "data", ""),
+        ({"code": "open('data/a.csv', 'w')", "options": "files=['data']"}, "", ""),
+        ({"code": "open('data/a.csv', 'w')", "options": "scratch=['*.csv']"}, "", ""),
+        ({"code": "open('data/a.csv')", "options": "reads={'d': 'data'}"}, "", ""),
+        ({"code": "{'data': 'other/*.csv', '*.csv': './'}"}, "", ""),
+    ],
+)
+def test_naming_a_file_that_is_not_sent_is_refused(tmp_path, is_project, given, ignored, refused):
+    text = NAMING.format(**{"options": "", "code": "1", "include": "", "word": "x"} | given)
+    files = {"w.py": text, "data/a.csv": "1", ".env": "", ".gitignore": "data\n.env"}
+    project = f"project: p\nformat: 3\nworkflows: [w.py]\nexclude: [{ignored}]"
+    files |= {"grampus.yaml": project} if is_project else {".grampusignore": ignored}
+    write_files(tmp_path, files)
+    if not refused:
+        assert load(tmp_path / "w.py")
+        return
+    with pytest.raises(InvalidInput, match=f"names {refused}, which .*`include`.*`exclude`"):
+        load(tmp_path / "w.py")
 
 
 @pytest.mark.parametrize("value", ["0", "2", "true", "'3'", "3.0"])

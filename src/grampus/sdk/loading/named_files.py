@@ -39,6 +39,7 @@ from grampus.sdk.loading.shell_checks import (
 )
 from grampus.sdk.loading.shell_words import expanded_words, fill_params, plain_words
 from grampus.sdk.loading.source_files import SourceFiles
+from grampus.sdk.loading.unsent_paths import PATH
 from grampus.sdk.tracing.trace import display_path
 from grampus.sdk.tracing.uv_projects import (
     local_paths,
@@ -49,8 +50,6 @@ from grampus.system.text_files import decode_text
 from grampus.tasks.sql.file_templates import find_template
 from grampus.tasks.sql.statements import split_statements
 
-#: Matches a text that is a path rather than a word: it has a slash or a suffix.
-_PATH = re.compile(r"/|\.\w{1,10}\Z")
 #: Matches a text that a workflow function passes to a Python task, where it is not a template.
 _LITERAL_SECRET = re.compile(r"\{% raw %\}(\{\{ *(?:secrets|connections)\.[\w.]+ *\}\})\{%")
 #: Matches a command that begins by running a script with a relative path. Later parts of a command
@@ -76,6 +75,7 @@ def add_named_files(sources: SourceFiles, workflow: Workflow, include: Iterable[
         if isinstance(task.action, Shell | Python):
             _add_likely(sources, task, defaults)
     sources.add_optional()
+    sources.refuse_unsent(workflow)
     _check_scripts(sources, workflow, defaults)
     for task in workflow.tasks:
         _note_missing(sources, task)
@@ -211,7 +211,7 @@ def _add_likely(sources: SourceFiles, task: Task, defaults: Mapping[str, Any]) -
     for field, value in (("env", task.env), ("python.args", args), ("", taken)):
         for text in texts_in(value):
             path = fill_params(text, defaults)
-            if _PATH.search(path):
+            if PATH.search(path):
                 sources.add_likely(path, base, f"tasks.{task.name}.{field}".rstrip("."))
 
 

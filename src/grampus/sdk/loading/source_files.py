@@ -14,11 +14,16 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from grampus.domain.credential_files import find_credentials
 from grampus.domain.validation.locations import Locations, with_location
+from grampus.domain.workflow import Python, Workflow
 from grampus.errors import Problem
-from grampus.sdk.checkout.file_rule import FILES_LIMIT
+from grampus.sdk.checkout.file_rule import FILES_LIMIT, FileRule
 from grampus.sdk.loading.bundle import BUNDLE_LIMIT, list_files
 from grampus.sdk.loading.packages import ModuleLocation, imported_modules
+from grampus.sdk.loading.unsent_paths import UnsentPaths, describe_unsent, paths_in
+from grampus.system.portable import relative_name
+from grampus.system.text_files import display_path
 
 #: Maximum length of a path, in characters. Longer texts are not paths.
 PATH_LIMIT = 4096
@@ -59,8 +64,12 @@ class SourceFiles:
         self._candidates: dict[str, dict[tuple[Path, Path], None]] = {}
         #: Paths that are likely to be needed, with their base folder and the field that names them.
         self._likely: dict[tuple[str, Path], str] = {}
+        self._too_large: set[str] = set()
         #: The names that each module defines, as far as they were read; None if it cannot be said.
         self.defined_names: dict[Path, set[str] | None] = {}
+        #: The texts that may be paths, each with its base folder, and the files of `include`.
+        self._named: dict[tuple[str, Path], None] = {}
+        self._included: set[Path] = set()
         self.problems: list[Problem] = []
         #: Warnings: things that are probably a mistake.
         self.notes: list[Problem] = []
@@ -83,6 +92,48 @@ class SourceFiles:
         """Adds a warning to `missing`, unless there is one with the same text."""
         if len(self.missing) < _MAX_NOTES and all(each.message != message for each in self.missing):
             self.missing.append(with_location(Problem(message, field=field), self._places))
+
+    def refuse_unsent(self, workflow: Workflow) -> None:
+        """Adds a problem for each path that tasks or their code name, and that isn't sent. Call it
+        when all files are added."""
+        files = self.sent() | self._already_packed
+        sent = {
+            Path(os.path.abspath(path))
+            for path in files
+            if path in self._included or not find_credentials(relative_name(path, self.folder))
+        }
+        known = {each for path in sent for each in (path, *path.parents)}
+        rule = FileRule(Path(os.path.abspath(self.folder)))
+        unsent = UnsentPaths(self.folder, workflow, lambda x: x in known or rule.is_private(x))
+        modules = [path for path in self.files if path.suffix == ".py"]
+        if not any(isinstance(task.action, Python) for task in workflow.tasks):
+            # The declaration and its imports only run here.
+            named = {base / text for text, base in self._named}
+            modules = [path for path in modules if path in named]
+        self._refuse(unsent, self._named, modules, ".grampusignore, or in a project's `exclude`")
+
+    def _refuse(
+        self,
+        unsent: UnsentPaths,
+        named: Iterable[tuple[str, Path]],
+        modules: Iterable[Path],
+        exclusion: str,
+    ) -> None:
+        found: dict[str, Problem] = {}
+        for text, base in named:
+            if name := unsent.find(text, base):
+                message = f"a task names {describe_unsent(name, exclusion)}"
+                if text in self._too_large:
+                    message = f"{text} is not sent to workers: {_NO_ROOM}. If tasks don't read it,"
+                    message += f" list it in {exclusion}"
+                problem = Problem(message, field=self._likely.get((text, base)))
+                found.setdefault(name, with_location(problem, self._places))
+        for module in modules:
+            for text, line in paths_in(module):
+                if name := unsent.find(text, self.folder) or unsent.find(text, module.parent):
+                    message = f"the code names {describe_unsent(name, exclusion)}"
+                    found.setdefault(name, Problem(message, display_path(str(module)), line))
+        self.problems += [each for each in found.values() if each not in self.problems]
 
     def sent(self) -> frozenset[Path]:
         """Returns all files that have been collected so far."""
@@ -139,6 +190,7 @@ class SourceFiles:
     def add_likely(self, text: str, base: Path, field: str) -> None:
         """Remembers a path that is likely to be needed, for `add_optional`. Ignores hidden files.
         `field` is the one that contains the path."""
+        self._named[text, base] = None
         if all(part in (".", "..") or not part.startswith(".") for part in text.split("/")):
             self._likely.setdefault((text, base), field)
 
@@ -147,7 +199,7 @@ class SourceFiles:
         limits of a bundle allow. Call it when all necessary files are added."""
         self._add_candidates()
         room = self._room()
-        for (text, base), field in self._likely.items():
+        for text, base in self._likely:
             if base / text in self.files:
                 continue
             found = SourceFiles(self.folder, self._location)
@@ -159,7 +211,7 @@ class SourceFiles:
                 self.add_path(text, base)
                 room = left
             else:
-                self.add_note(field, f"{text} is not sent to workers: {_NO_ROOM}")
+                self._too_large.add(text)
         self._add_candidates()  # The files above may have imported further modules.
 
     def _add_candidates(self) -> None:
@@ -186,6 +238,7 @@ class SourceFiles:
         for path in sorted(self.folder.glob(pattern)):
             for file in list_files(path) if path.is_dir() else [path]:
                 self.files[file] = None
+                self._included.add(file)
                 found = True
         if not found:
             self.add_problem("include", "matches no file", repr(pattern))
@@ -199,6 +252,7 @@ class SourceFiles:
         it is outside of the workflow's folder."""
         if not text or text.startswith(("/", "~", "-")) or len(text) > PATH_LIMIT:
             return False
+        self._named[text, base] = None
         if not os.path.exists(f"{base}/{text.rstrip('/')}"):  # Most words of a command are none.
             return False
         path = base / text

@@ -38,6 +38,7 @@ from grampus.sdk.loading.project.import_checks import USE_UV, LockedPackages
 from grampus.sdk.loading.required_files import Digests
 from grampus.sdk.loading.shell_words import parts_by_folder
 from grampus.sdk.loading.source_files import PATH_LIMIT, SourceFiles
+from grampus.sdk.loading.unsent_paths import UnsentPaths, describe_unsent
 from grampus.sdk.tracing.uv_projects import build_paths, local_paths, reader_of
 from grampus.system.portable import normal_name, relative_name
 from grampus.system.project_root import PROJECT_FILE, find_root
@@ -232,6 +233,8 @@ class WholeFiles(SourceFiles):
         self._project = project
         self._shared = files
         self._datasets: set[Path] = set()
+        #: The scripts and modules that its tasks name.
+        self._code: dict[Path, None] = {}
 
     def expect_datasets(self, workflow: Workflow) -> None:
         """Nobody misses the local files in their folders."""
@@ -257,10 +260,14 @@ class WholeFiles(SourceFiles):
     def add_path(self, text: str, base: Path) -> bool:
         if not text or text.startswith(("/", "~", "-")) or len(text) > PATH_LIMIT:
             return False
+        self._named[text, base] = None
         if not os.path.exists(base / text):
             return False
         is_sent, path = self.can_send(str(base / text)), Path(os.path.normpath(base / text))
-        if not is_sent and not any(map(path.is_relative_to, self._datasets)):
+        if is_sent and path.suffix == ".py":
+            self._code[path] = None
+        is_meant = self._project.is_barred(path) or any(map(path.is_relative_to, self._datasets))
+        if not (is_sent or is_meant):  # `refuse_unsent` decides whether that is certain.
             self.add_note(
                 "", f"{text} isn't sent to workers: if tasks read it, add it to `include`"
             )
@@ -278,7 +285,25 @@ class WholeFiles(SourceFiles):
     def add_module(self, name: str, near: Path | None = None) -> bool:
         top = name.partition(".")[0]
         roots = (self._location.root, *self._location.extra_roots)
+        for root in roots:
+            self._code[Path(root, f"{name.replace('.', '/')}.py")] = None
         return any(self.can_send(f"{root}/{top}{end}") for root in roots for end in (".py", ""))
+
+    def refuse_unsent(self, workflow: Workflow) -> None:
+        self._refuse_in_code(workflow, self._named, self._code)
+
+    def _refuse_in_code(
+        self, workflow: Workflow, named: Iterable[tuple[str, Path]], modules: Iterable[Path]
+    ) -> None:
+        def is_known(path: Path) -> bool:
+            if self.can_send(str(path)) or self._project.is_barred(path):
+                return True
+            # Shared code may name the files of another part, for that part's workflows.
+            name = relative_name(path, self.folder)
+            return not (self._project.rule.is_ignored(path) or is_hidden(name))
+
+        sent = [x for x in modules if x.suffix == ".py" and self.can_send(str(x))]
+        self._refuse(UnsentPaths(self.folder, workflow, is_known), named, sent, "`exclude`")
 
     def check_import(self, workflow: Workflow, reads: Sequence[Path]) -> None:
         """Reports how the import of a workflow's file, which has read `reads`, would differ on a
@@ -286,15 +311,20 @@ class WholeFiles(SourceFiles):
         is_imported_again = any(isinstance(task.action, Python) for task in workflow.tasks)
         for name in unsent_files(self.folder, reads, self.sent()):
             text = f"importing this file reads {name}, which isn't sent to workers"
-            if find_credentials(name):
-                self.add_note("", f"{text}. {USE_SECRETS}. To send the file, add it to `include`")
-            elif is_hidden(name) or not is_imported_again:
-                # Hidden files are usually meant to be optional.
+            is_barred = self._project.is_barred(self.folder / name)
+            if is_hidden(name) and is_barred:
+                continue  # Hidden files are usually optional, and the user has said so.
+            if name.startswith(".git/") or not is_imported_again:
                 self.add_note("", f"{text}: if tasks need it, add it to `include`")
-            elif self._project.is_barred(self.folder / name):
+            elif is_hidden(name):
+                text = describe_unsent(name, "`exclude`")
+                self.add_problem("", f"importing this file reads {text}")
+            elif is_barred:
                 self.add_problem("", f"{text}: remove it from `exclude` or .grampusignore")
             else:
                 self.add_problem("", f"{text}: add it to `include`")
+        if is_imported_again:
+            self._refuse_in_code(workflow, (), reads)
         if wanted := unmet_requirement(self.folder):
             self.add_problem("", f"was imported with Python {THIS_PYTHON}, but {wanted}: {USE_UV}")
         lines = (project_line(line) for task in workflow.tasks for line in task.requires)

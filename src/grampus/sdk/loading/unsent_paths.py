@@ -1,0 +1,93 @@
+"""Finds the paths that a workflow names, and that exist here although workers don't get them.
+
+A task would read such a path as nothing. A plain word such as `build` doesn't count, even if there
+is a folder of that name.
+"""
+
+from __future__ import annotations
+
+import ast
+import glob
+import os
+import re
+from collections.abc import Callable, Iterator
+from functools import lru_cache
+from itertools import islice
+from pathlib import Path
+
+from grampus.domain.credential_files import find_credentials
+from grampus.domain.datasets.options import bundle_path, uses_of
+from grampus.domain.workflow import Workflow
+from grampus.errors import UsageError
+from grampus.sdk.checkout.file_rule import USE_SECRETS, patterns
+from grampus.sdk.checkout.local_output import is_local_dataset
+from grampus.sdk.loading.packages import syntax_tree
+
+#: Matches a text that is a path rather than a word: it has a slash or a suffix.
+PATH = re.compile(r"/|\.\w{1,10}\Z")
+_PATTERN_IN_FOLDER = re.compile(r"(\./)?[^*?/.][^*?/]*/.*[*?]")
+_MAX_MATCHES, _MAX_LENGTH = 100, 500
+
+
+class UnsentPaths:
+    def __init__(self, folder: Path, workflow: Workflow, is_known: Callable[[Path], bool]) -> None:
+        """`is_known` says whether a path is sent, or is excluded on purpose."""
+        self._folder, self._is_known = Path(os.path.abspath(folder)), is_known
+        uses = ((task, use) for task in workflow.tasks for use in uses_of(task))
+        self._datasets = {self._folder / bundle_path(task, use.folder) for task, use in uses}
+        self._outputs = [x for task in workflow.tasks for x in (*task.files, *task.scratch)]
+
+    def find(self, text: str, base: Path) -> str:
+        """Returns the name of such a path that `text` stands for, or ""."""
+        if text.startswith(("/", "~", "-")) or "\0" in text or not PATH.search(text):
+            return ""
+        names: Iterator[str] = iter([text])
+        if _PATTERN_IN_FOLDER.match(text):
+            names = islice(glob.iglob(text, root_dir=base, recursive=True), _MAX_MATCHES)
+        for name in names:
+            path = Path(os.path.abspath(base / name))
+            if os.path.exists(path) and self._folder in path.parents and self._is_missed(path):
+                return path.relative_to(self._folder).as_posix()
+        return ""
+
+    def _is_missed(self, path: Path) -> bool:
+        name = path.relative_to(self._folder).as_posix()
+        if name.partition("/")[0] == ".git" or self._is_known(path):
+            return False
+        if any(map(path.is_relative_to, self._datasets)) or is_local_dataset(path):
+            return False
+        if path.is_dir():
+            if not any(files for _, _, files in os.walk(path)):
+                return False
+            if any(each.startswith(f"{name}/") for each in self._outputs):
+                return False
+        try:
+            return not patterns(self._outputs, "files").match_file(name + "/" * path.is_dir())
+        except UsageError:
+            return True
+
+
+def describe_unsent(name: str, exclusion: str) -> str:
+    """`exclusion` says where to list a file that is to stay here."""
+    cure = f"If tasks read it, add it to `include`. If they don't, list it in {exclusion}"
+    secrets = f". {USE_SECRETS}" if find_credentials(name) else ""
+    return f"{name}, which isn't sent to workers. {cure}{secrets}"
+
+
+def paths_in(module: Path) -> tuple[tuple[str, int], ...]:
+    """Returns the strings in a Python file that look like paths, each with its line."""
+    try:
+        status = module.stat()
+    except OSError:
+        return ()
+    return _paths_in(module, status.st_ctime_ns, status.st_size)
+
+
+@lru_cache(maxsize=1024)
+def _paths_in(module: Path, changed: int, size: int) -> tuple[tuple[str, int], ...]:
+    return tuple(
+        (node.value, node.lineno)
+        for node in ast.walk(syntax_tree(module))
+        if isinstance(node, ast.Constant) and isinstance(node.value, str)
+        if len(node.value) <= _MAX_LENGTH and PATH.search(node.value)
+    )
