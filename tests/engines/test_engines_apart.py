@@ -109,11 +109,10 @@ def test_spark_reads_and_writes_partitions(site, client, tmp_path):
     assert sorted(some) == [[1, "New York", 1], [2, "10:30", 2], [2, "a/b=c", 2]]
 
 
-def test_rows_that_other_members_would_miss_are_refused_or_named(site, client):
+def test_rows_that_other_members_would_miss_are_refused_or_fail_the_task(site, client):
     run = site.start(client, "dask", "write_elsewhere", reads=TABLES["reads"])
-    (warning,) = finish(client, run)
-    assert "wrote /tmp/rows, which the other members can't see" in warning
-    assert client.result(run, "job") == "Read-only file system"
+    assert "wrote /tmp/rows, which the other members" in client.wait(run, timeout=300).reason
+    assert "Read-only file system" in "".join(each.text for each in client.logs(run, "job"))
 
 
 def test_lines_that_two_members_append_stay_whole(site, client):

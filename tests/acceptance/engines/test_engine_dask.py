@@ -133,7 +133,7 @@ import os
 from distributed import Client, LocalCluster
 from grampus.tasks.engines import dask_import_path
 
-dask_import_path.warn = print
+dask_import_path.report_loss = print
 top = os.environ["_GRAMPUS_ENGINE_FOLDER"] = os.getcwd()
 cluster = LocalCluster(n_workers=0, dashboard_address="127.0.0.1:0", host="127.0.0.1")
 
@@ -149,7 +149,7 @@ other = connect("b")
 """
 
 
-def test_clients_that_are_open_in_different_folders_get_a_warning(tmp_path):
+def test_clients_that_are_open_in_different_folders_are_reported(tmp_path):
     env = os.environ | {"PYTHONPATH": str(DASK)}
     command = [sys.executable, "-c", CLIENTS]
     said = subprocess.check_output(command, cwd=tmp_path, env=env, text=True, timeout=120)

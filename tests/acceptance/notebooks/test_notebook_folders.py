@@ -62,6 +62,7 @@ tasks:
     assert [text_of(client, f"sums/{name}.txt") for name in "abc"] == ["4", None, None]
     assert "saved as notes: sums/a.txt" in log
     assert "not saved, because the task has `folder: read`: sums/b.txt" in log
+    assert [each.name for each in client.files(run, "read").items] == ["unsaved/sums/b.txt"]
     assert "No module named 'helpers'" in log
     executed = json.loads(client.result_bytes(run, "read"))
     assert [each for each in executed["metadata"].values() if "notes_revision" in each]

@@ -197,6 +197,17 @@ def test_dropped_logs_and_metrics_are_warnings(run_tasks, command, words):
     assert words in warning.text
 
 
+def test_a_loss_that_another_process_reports_fails_the_task_before_its_commit(client, run_tasks):
+    command = """echo 1 > data/a; echo '{"lost_data": "rows are missing"}' >> "$GRAMPUS_METRICS" """
+    run = run_tasks(a={"shell": command, "writes": {"lossy": "data"}})
+    assert (run.state, client.task(run, "a").reason) == ("FAILED", "rows are missing")
+
+
+def test_more_metrics_than_charts_are_all_kept(client, run_tasks):
+    run = run_tasks(a={"shell": """seq -f '{"m%g": 1}' 250 >> "$GRAMPUS_METRICS" """})
+    assert len(client.curves(run, "a")) == 250
+
+
 def test_the_table_has_all_names_of_a_training_job_or_warns(run_tasks, client):
     log = """(seq -f '{"m%g": 1}' 200; seq -f '{"params": {"p%g": 1}}' N) >> "$GRAMPUS_METRICS" """
     counts = {"a": "500", "b": "501"}

@@ -62,7 +62,7 @@ def test_a_gang_neither_loses_files_in_silence_nor_hangs_at_its_exit(tmp_path):
                 client.wait(client.start(file, {"how": how}), timeout=90)
                 for how in ("across", "own", "raise")
             )
-            assert any(f"wrote below {disk}/" in each.text for each in across.warnings)
+            assert f"wrote below {disk}/" in across.reason
             assert (own.state, list(own.warnings)) == ("SUCCEEDED", [])
             assert "ValueError: bad shard" in client.task(raised, "train").reason
     finally:

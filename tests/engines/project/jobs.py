@@ -157,7 +157,7 @@ def write_elsewhere():
     try:
         Path("in/0.parquet").unlink()
     except OSError as error:
-        return error.strerror
+        print(error.strerror)
 
 
 def append_lines():

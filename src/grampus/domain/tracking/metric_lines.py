@@ -25,6 +25,8 @@ MAX_CHARTS = 200
 SYSTEM = "system/"
 #: A line with text in this field is a warning for the run.
 WARNING_FIELD = "warning"
+#: A line with text in this field says that data is lost, which fails a guarded attempt at its end.
+LOSS_FIELD = "lost_data"
 #: A line with this field takes back the warning with the same text.
 WITHDRAWN_FIELD = "withdrawn_warning"
 #: A line with this field lists paths in the result, each as returned and as an absolute path.
@@ -59,6 +61,7 @@ class StreamReader:
         self.params: dict[str, Any] = {}
         self.tags: dict[str, Any] = {}
         self.warnings: dict[str, None] = {}
+        self.losses: dict[str, None] = {}
         self.returned_paths: dict[str, str] = {}
         self.stored_paths: dict[str, int] = {}
         #: `tick_start` if the task has read that, otherwise `tick` or "".
@@ -96,6 +99,9 @@ class StreamReader:
         elif name == WARNING_FIELD and isinstance(given, str):
             if len(self.warnings) < _MAX_REMARKS:
                 self.warnings[given] = None
+        elif name == LOSS_FIELD and isinstance(given, str):
+            if len(self.losses) < _MAX_REMARKS:
+                self.losses[given] = None
         elif name == WITHDRAWN_FIELD and isinstance(given, str):
             self.warnings.pop(given, None)
         elif name == TICK_FIELD and given in ("tick", "tick_start"):

@@ -11,7 +11,7 @@ import sysconfig
 from typing import Any
 
 from grampus.tasks.engines.adapting import enter_subfolder, find_subfolder
-from grampus.tasks.reports.run_warnings import warn
+from grampus.tasks.reports.run_warnings import report_loss
 
 _WorkerPlugin: Any = importlib.import_module("distributed").WorkerPlugin
 #: In the scheduler: the subfolder of each client, by its ID.
@@ -47,7 +47,7 @@ def share_subfolder(client: Any) -> None:
     """On one machine, workers start in the client's working directory."""
     subfolder = find_subfolder(".") or "."
     if other := client.run_on_scheduler(_find_other_subfolder, client.id, subfolder):
-        warn(
+        report_loss(
             f"Dask's workers now work in {subfolder}, also for a client in {other} that is still"
             " open, so its relative paths lead there. Close that client first"
         )

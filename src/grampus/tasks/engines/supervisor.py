@@ -38,7 +38,7 @@ from grampus.tasks.engines.member import Member, Started, free_port, load_engine
 from grampus.tasks.engines.roll_call import RollCall, States, ask_servers
 from grampus.tasks.engines.time_zone import use_time_zone
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.reports.run_warnings import warn
+from grampus.tasks.reports.run_warnings import report_loss, warn
 
 _STARTING_PAUSE_S, _READY_PAUSE_S = 0.05, 0.2
 _NOTE_INTERVAL_S = 30.0
@@ -108,8 +108,8 @@ class Supervisor:
         daemons = Daemons(self._engine.programs(member), variables, member.cwd)
         port = HelperPort(member)
         cleanup.callback(daemons.kill)
-        cleanup.callback(self._warn_of_stray_files, port)
-        cleanup.callback(_warn_of_leftovers, daemons, port)
+        cleanup.callback(self._report_stray_files, port)
+        cleanup.callback(self._report_leftovers, daemons, port)
         reported: dict[int, str] = {}
         cleanup.callback(self._warn_of_last_losses, port, reported)
         cleanup.callback(port.dismiss)
@@ -126,7 +126,7 @@ class Supervisor:
             self._warn_of_losses(lost)
             reported |= lost
             if member.is_interactive:  # Its end would be too late.
-                self._warn_of_stray_files(port)
+                self._report_stray_files(port)
 
     def _wait_for_all(self, daemons: Daemons, port: HelperPort) -> dict[int, str]:
         """Returns the helpers that it has given up, each with the reason."""
@@ -171,16 +171,29 @@ class Supervisor:
                 f" to buckets or shared disks, set env.{LOCAL_PATHS_VARIABLE} to /"
             )
 
-    def _warn_of_stray_files(self, port: HelperPort) -> None:
+    def _report_stray_files(self, port: HelperPort) -> None:
         for rank, status in sorted(port.statuses.items()):
             if status.stray_file and status.stray_file not in self._stray_files:
                 self._stray_files.add(status.stray_file)
-                warn(
+                self._report_loss(
                     f"executors of {self._name(rank)} wrote {status.stray_file}, which the other"
                     " members can't see, so rows may be missing. Write results to a relative path,"
                     " let executors create their scratch files with `tempfile`, and list caches in"
                     f" env.{LOCAL_PATHS_VARIABLE}"
                 )
+
+    def _report_leftovers(self, daemons: Daemons, port: HelperPort) -> None:
+        names = (daemons.find_leftover(), *(x.leftover for x in port.statuses.copy().values()))
+        if name := next(filter(None, names), ""):
+            self._report_loss(
+                f"an executor wrote {name} to its own working directory, which isn't kept. To write"
+                " to the task's folder from Java, Scala or `pipe`, pass an absolute path from the"
+                " driver. Write scratch files to a temporary directory"
+            )
+
+    def _report_loss(self, text: str) -> None:
+        """In the Workbench, no result depends on it yet, and the user is there to see it."""
+        (warn if self._member.is_interactive else report_loss)(text)
 
     def _describe_unshared(self, port: HelperPort) -> str:
         for rank, status in sorted(port.statuses.items()):
@@ -270,15 +283,6 @@ class Supervisor:
 
     def _name(self, rank: int) -> str:
         return f"member {rank} at {self._member.place.host_of(rank)}"
-
-
-def _warn_of_leftovers(daemons: Daemons, port: HelperPort) -> None:
-    names = (daemons.find_leftover(), *(each.leftover for each in port.statuses.copy().values()))
-    if name := next(filter(None, names), ""):
-        warn(
-            f"an executor wrote {name} to its own working directory, which isn't kept. To write to"
-            " the task's folder from Java, Scala or `pipe`, pass an absolute path from the driver"
-        )
 
 
 def _exchange(peer: ssl.SSLSocket, status: Status) -> Order:

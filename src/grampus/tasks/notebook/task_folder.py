@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
@@ -21,6 +22,7 @@ from grampus.tasks.reports.run_warnings import warn
 
 #: Maximum number of paths in a line of the log.
 _MAX_NAMES = 20
+_UNSAVED = "unsaved"
 
 
 def run_in_folder(
@@ -46,7 +48,8 @@ def run_in_folder(
         executed = execute(place)
         if not saves:
             if changed := [path for path in own.changed() if path.rpartition("/")[2] != LOCK]:
-                warn(f"not saved, because the task has `folder: read`: {_names(changed)}")
+                _log(f"not saved, because the task has `folder: read`: {_names(changed)}")
+                _keep_with_run(own, changed, executed)
             return executed
         if packages is not None and packages.is_used:
             with _failing(f"{LOCK} cannot be written", executed):
@@ -75,11 +78,24 @@ def _send(own: TaskCopy, executed: bytes) -> None:
         _log(f"{kept.path} is not saved: {kept.reason}")
     if (more := len(sent.kept) - _MAX_NAMES) > 0:
         _log(f"{more} more files are not saved")
-    if sent.kept:
-        warn(f"these files were not saved: {_names([kept.path for kept in sent.kept])}")
+    _keep_with_run(own, [kept.path for kept in sent.kept], executed)
     if sent.outdated:
         text = f"not saved, so the notes still have an old version: {_names(sent.outdated)}"
         raise TaskFailure(f"{text} (the log says why)", notebook=executed)
+
+
+def _keep_with_run(own: TaskCopy, paths: Sequence[str], executed: bytes) -> None:
+    """Puts files into the attempt's folder, where they count as its unlisted files."""
+    with _failing("the files that the cells wrote cannot be kept", executed):
+        for path in paths:
+            source, target = own.copy.root / path, Path(_UNSAVED, path)
+            if source.is_symlink():
+                continue
+            if source.is_dir():  # It has too many files for notes.
+                shutil.copytree(source, target, symlinks=True, dirs_exist_ok=True)
+            elif source.is_file():
+                target.parent.mkdir(parents=True, exist_ok=True)
+                shutil.copyfile(source, target)
 
 
 @contextmanager

@@ -13,7 +13,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from grampus.domain.tracking.metric_lines import WARNING_FIELD, WITHDRAWN_FIELD
+from grampus.domain.tracking.metric_lines import LOSS_FIELD, WARNING_FIELD, WITHDRAWN_FIELD
 from grampus.system.portable import BINARY
 from grampus.tasks.failure import TaskFailure
 
@@ -41,6 +41,15 @@ def warn(text: str, stream: str | None = None) -> None:
     if path := stream or os.environ.get("GRAMPUS_METRICS"):
         with suppress(OSError):  # The log still has it.
             append_warning(path, text)
+
+
+def report_loss(text: str) -> None:
+    """Like `refuse`, for a process that can't end the attempt. The worker fails it at its end."""
+    with suppress(OSError, ValueError):
+        print(f"grampus: {text}", file=sys.stderr)
+    if path := os.environ.get("GRAMPUS_METRICS"):
+        with suppress(OSError):
+            append_warning(path, text, LOSS_FIELD)
 
 
 @contextmanager

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from grampus.domain.cluster.bucket import BucketUnavailable
 from grampus.domain.cluster.copying import StillCopying
+from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.summary import find_omissions
 from grampus.domain.values.hash_lists import unpack_hashes
@@ -205,8 +206,14 @@ class OutputReader:
             warnings += [*find_omissions(stream, summary), *stream.warnings]
             read = replace(read, summary=summary if summary.metrics or summary.params else None)
             read = replace(read, read_tick=stream.read_tick)
+        losses, record = [*staged.losses, *stream.losses], staged.folder_record
         if staged.masks is not None:
             warnings = [staged.masks.mask_text(text) for text in warnings]
+            losses = [staged.masks.mask_text(text) for text in losses]
+        has_succeeded = ended.cause == "exit" and ended.exit == 0 and not read.broken
+        if losses and has_succeeded and record is not None and record.is_guarded:
+            read = read.as_failure(losses.pop(0), (OUTPUT_NOT_KEPT,))
+        warnings += losses
         read = replace(read, warnings=(*read.warnings, *warnings))
         if staged.keeps_files or staged.has_written:
             keeper, upload = (

@@ -118,7 +118,8 @@ class Code(Need):
             self.has_more, self._member_since = True, ended.at - (ended.took or 0)
 
     async def settle(self) -> Sequence[str]:
-        return (*await self._check_bundle(), *await self._check_other_members())
+        self.staged.losses += tuple(await self._check_other_members())
+        return await self._check_bundle()
 
     async def _check_other_members(self) -> Sequence[str]:
         stores, record = self.stores, self.staged.folder_record
