@@ -72,7 +72,7 @@ SURROUNDINGS = (
     Before(steps.set_import_path, has_bundle),
     Before(steps.mark_imports, has_bundle, has_variable(WATCHED)),
     Before(steps.watch_listings, has_variable(steps.UNLISTABLE)),
-    Before(steps.connect_mlflow, on_worker, has_variable(steps.OFFER_VARIABLE)),
+    Before(steps.connect_mlflow, on_worker, has_variable("GRAMPUS_MLFLOW")),
     Around("grampus.tasks.startup.environment:run_in_environment", has("env", "cwd")),
     Around("grampus.tasks.engines.attempt:run_with_engine", has("engine")),
     Before("grampus.tasks.startup.batch_import:import_for_batch", is_function, is_new_batch),
