@@ -25,7 +25,7 @@ def folder(tmp_path):
 
 def packed(folder, *patterns, masks=None):
     target = io.BytesIO()
-    kept, left_out, _ = pack([Source(str(folder), patterns)], target, masks)
+    kept, left_out, *_ = pack([Source(str(folder), patterns)], target, masks)
     names = sorted(member.filename for member in check(zipfile.ZipFile(target)))
     assert len(kept) == len(names)
     return names, describe(left_out)
