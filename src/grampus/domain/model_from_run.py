@@ -10,6 +10,11 @@ from grampus.errors import NotFound, Refused
 _NAMES_SHOWN = 8
 
 
+def left_out_names(line: str) -> list[str]:
+    """Returns the paths that a line about files that weren't kept begins with."""
+    return [name.partition(" and ")[0] for name in line.partition(": ")[0].split(", ")]
+
+
 def choose_files(
     path: str, kept: Collection[str], left_out: Iterable[str], task: str
 ) -> dict[str, str]:
@@ -19,8 +24,7 @@ def choose_files(
     path = posixpath.normpath(path)
     prefix = "" if path == "." else f"{path}/"
     for line in left_out:
-        names = line.partition(": ")[0].split(", ")
-        if any(f"{name.partition(' and ')[0]}/".startswith(prefix) for name in names):
+        if any(f"{name}/".startswith(prefix) for name in left_out_names(line)):
             raise Refused(
                 f"{task} didn't keep all of {path} ({line}). Run it again so that it keeps these"
                 " files, or add the model from inside the task"

@@ -9,6 +9,7 @@ from msgspec import Struct
 from grampus.domain.access.caller import Caller, CallerKind
 from grampus.domain.access.roles import Role
 from grampus.domain.model import ModelOrigin
+from grampus.domain.task_setup import TaskSetup
 from grampus.ledger.experiments.queries import Curves, Registry
 
 LENGTH = struct.Struct("!Q")
@@ -113,3 +114,12 @@ class Reply(Struct):
 def writer_role(caller: Caller) -> Role:
     """Returns the role that the caller needs to change an experiment."""
     return Role.OPERATOR if caller.kind is CallerKind.TASK else Role.AUTHOR
+
+
+class MakingTask(Struct):
+    """For `model_folder`: the task that has made the model."""
+
+    setup: TaskSetup
+    #: The names of all files that it has kept.
+    kept: list[str]
+    is_guarded: bool

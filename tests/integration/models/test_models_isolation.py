@@ -21,7 +21,8 @@ import psutil
 import pytest
 
 from grampus.domain.model import ModelFormat
-from grampus.sdk.models.formats.named_modules import warn_of_unstored_modules
+from grampus.errors import Refused
+from grampus.sdk.models.formats.named_modules import refuse_unstored_modules
 from grampus.sdk.models.loaded import LoadedModel
 from grampus.tasks import secret_values
 from grampus.tasks.failure import TaskFailure
@@ -174,20 +175,21 @@ def test_a_version_without_code_needs_no_process(tmp_path):
 
 
 @pytest.mark.parametrize("protocol", range(6))
-def test_a_version_without_code_warns_of_the_callers_modules(project, tmp_path, capsys, protocol):
-    def warned(kind):
-        warn_of_unstored_modules(version(tmp_path, kind, "m.pkl"))
-        return [line.split("'")[1] for line in capsys.readouterr().err.splitlines()]
+def test_a_version_without_code_is_refused_the_callers_modules(project, tmp_path, protocol):
+    def check(kind):
+        refuse_unstored_modules(version(tmp_path, kind, "m.pkl"))
 
     step = importlib.import_module("own_shop.probe").late
     write(tmp_path, "m.pkl", pickle.dumps([np.ones(1), step], protocol))
     write(tmp_path, "MLmodel", "flavors:\n  python_function:\n    loader_module: own_helper\n")
-    assert warned(ModelFormat.SKLEARN) == ["own_shop"]
-    assert warned(ModelFormat.MLFLOW) == ["own_helper", "own_shop"]
+    for kind, module in ((ModelFormat.SKLEARN, "own_shop"), (ModelFormat.MLFLOW, "own_helper")):
+        with pytest.raises(Refused, match=f"imports '{module}', which isn't stored with it"):
+            check(kind)
     write(tmp_path, "own_shop/probe.py", "")
-    assert warned(ModelFormat.SKLEARN) == []
+    check(ModelFormat.SKLEARN)
     write(tmp_path, "m.pkl", b"c__main__\nNet\np0\n.")
-    assert warned(ModelFormat.SKLEARN) == ["__main__"]
+    with pytest.raises(Refused, match="from the script that saved it"):
+        check(ModelFormat.SKLEARN)
 
 
 def test_errors_keep_their_classes(model, project):

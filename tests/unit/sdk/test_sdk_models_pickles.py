@@ -96,7 +96,8 @@ def test_modules_beside_a_pickle_belong_to_it(folder: Path) -> None:
     assert model.requires == ()
     assert not any("--env" in note for note in model.notes)
     (inner / "my_steps.py").unlink()
-    assert "my_steps, not installed here" in prepare("model").notes[0]
+    assert "imports my_steps, which is not installed here" in refusal("model")
+    assert prepare("model", requires=["my-steps"]).requires == ("my-steps",)
     (inner / "requirements.txt").write_text("my-steps==1\n")
     assert prepare("model").requires == ("my-steps==1",)
 
@@ -109,9 +110,28 @@ def test_a_class_of_the_script_that_saved_it_is_refused(folder: Path) -> None:
     assert "m.pkl: needs `MakesFolder` from the script that saved it" in refusal("m.pkl")
 
 
+def test_the_script_is_also_found_in_old_pickles_and_in_folders_of_mlflow(folder: Path) -> None:
+    (folder / "m").mkdir()
+    (folder / "m/model.pkl").write_bytes(b"c__main__\nNet\np0\n.")
+    assert "from the script that saved it" in refusal("m/model.pkl")
+    (folder / "m/MLmodel").write_text("flavors:\n  python_function:\n    loader_module: json\n")
+    assert "from the script that saved it" in refusal("m")
+
+
+def test_a_pickle_from_another_python_does_not_get_the_packages_of_this_one(folder: Path) -> None:
+    pytest.importorskip("pandas")
+    version = b"\x8c\x10_sklearn_version\x94\x8c\x050.1.2\x94"
+    (folder / "m.pkl").write_bytes(b"\x80\x04" + version + b".")
+    assert prepare("m.pkl").requires == ("scikit-learn==0.1.2",)
+    (folder / "m.pkl").write_bytes(b"\x80\x04" + version + b"feature_names_in_.")
+    assert "so its version of pandas may differ too" in refusal("m.pkl")
+
+
 def test_what_a_file_of_skops_needs(folder: Path) -> None:
+    sklearn = pytest.importorskip("sklearn").__version__
+
     def schema(module: str) -> str:
-        text = {"__class__": "str", "__module__": "builtins", "content": '"1.9.1"'}
+        text = {"__class__": "str", "__module__": "builtins", "content": f'"{sklearn}"'}
         content = {"_sklearn_version": text, "feature_names_in_": text}
         estimator = {"__class__": "Line", "__module__": module, "content": content}
         return json.dumps({**estimator, "_skops_version": "0.16.0"}, indent=2)
@@ -122,7 +142,7 @@ def test_what_a_file_of_skops_needs(folder: Path) -> None:
         if module != "__main__":
             model = prepare("m.skops")
     assert (model.format, model.entry) == (ModelFormat.SKLEARN, "m.skops")
-    assert model.requires[-2:] == ("scikit-learn==1.9.1", "skops==0.16.0")
+    assert model.requires[-2:] == (f"scikit-learn=={sklearn}", "skops==0.16.0")
     assert [line.partition("=")[0] for line in model.requires[:-2]] == ["pandas"]
     assert "m.skops: needs `Line` from the script that saved it" in refusal("m.skops")
     (folder / "m.skops").write_bytes(pickle.dumps([1]))

@@ -15,15 +15,16 @@ from msgspec.structs import replace
 from grampus.api.backend import Backend
 from grampus.api.experiments.artifacts import Artifact, read_file
 from grampus.api.experiments.journal import Journal, write_blob
+from grampus.api.experiments.model_task import ModelTask, write_task
 from grampus.api.experiments.process import end_program, start_program
 from grampus.api.notes.note_room import require_spare
 from grampus.domain.access.caller import Caller
-from grampus.domain.model import Manifest, ModelFile, ModelOrigin
+from grampus.domain.model import Manifest, ModelFile, ModelOrigin, read_manifest
 from grampus.domain.validation.model import check_manifest
 from grampus.errors import InvalidInput, NotFound, Refused, UsageError
 from grampus.experiments.messages import ARTIFACTS, REGISTRY_FOLDER, RegistryChange
 from grampus.ledger.models import commands
-from grampus.ledger.models.queries import read_version
+from grampus.ledger.models.queries import ModelVersionView, read_version
 
 #: MLflow writes this file into a version that it downloads. Here it also makes each version
 #: differ from all others, since the registry would merge equal ones and MLflow doesn't.
@@ -32,8 +33,9 @@ _DESCRIBE_TIMEOUT_S = 900.0
 _REGISTERED = re.compile(rf"{ARTIFACTS}{REGISTRY_FOLDER}/([^/]+)/([0-9]{{1,15}})")
 
 
-async def describe_model(journal: Journal, caller: Caller, source: str) -> Manifest:
-    """Returns the manifest of the model at an address, with all its parts stored."""
+async def describe_model(journal: Journal, caller: Caller, asked: RegistryChange) -> Manifest:
+    """Returns the manifest of the model that is to be registered, with all its parts stored."""
+    backend, source = journal.backend, asked.source
     if not source.startswith(ARTIFACTS):
         raise UsageError(
             f"Grampus doesn't support registering {source[:200]}, which is outside of the cluster:"
@@ -43,13 +45,18 @@ async def describe_model(journal: Journal, caller: Caller, source: str) -> Manif
     files = await artifact.files()
     if not files:
         raise NotFound(f"there are no files at {source}: log the model before you register it")
-    return await describe_files(journal.backend, files, journal.process.scratch)
+    if original := await _find_original(backend, source):
+        content = b"".join([piece async for piece in backend.blobs.open(original.manifest)])
+        return read_manifest(content)
+    task = None if asked.origin is None else ModelTask(asked.origin, caller)
+    return await describe_files(backend, files, journal.process.scratch, task)
 
 
 async def describe_files(
-    backend: Backend, files: dict[str, ModelFile], scratch: Path | None
+    backend: Backend, files: dict[str, ModelFile], scratch: Path | None, task: ModelTask | None
 ) -> Manifest:
-    """Returns the manifest for stored files, by their paths in the model. A single file's is ""."""
+    """Returns the manifest for stored files, by their paths in the model. A single file's is "".
+    The model gets the modules and packages of the `task` that has made it."""
     await require_spare(backend, sum(file.size for file in files.values()))
     folder = Path(tempfile.mkdtemp(dir=scratch))
     try:
@@ -59,6 +66,8 @@ async def describe_files(
             with path.open("wb") as copy:
                 async for piece in read_file(backend, file):
                     await asyncio.to_thread(copy.write, piece)
+        if task is not None:
+            await write_task(backend, task, folder)
         manifest, made = await _describe(folder)
     finally:
         await asyncio.to_thread(shutil.rmtree, folder)
@@ -83,11 +92,16 @@ async def _describe(folder: Path) -> tuple[Manifest, dict[str, bytes]]:
     return msgpack.decode(output, type=tuple[Manifest, dict[str, bytes]])
 
 
+async def _find_original(backend: Backend, source: str) -> ModelVersionView | None:
+    """Returns the version at an address, if that is one in the registry."""
+    if (match := _REGISTERED.fullmatch(source)) is None:
+        return None
+    return await backend.reads.query(read_version, match[1], int(match[2]))
+
+
 async def with_original(backend: Backend, asked: RegistryChange) -> RegistryChange:
     """A copy of a version has the metrics and the origin of that version."""
-    if (match := _REGISTERED.fullmatch(asked.source)) is None:
-        return asked
-    original = await backend.reads.query(read_version, match[1], int(match[2]))
+    original = await _find_original(backend, asked.source)
     if original is None:
         return asked
     return replace(asked, metrics=original.metrics, origin=original.origin)

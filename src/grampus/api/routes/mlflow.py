@@ -205,8 +205,8 @@ async def _ask_and_commit(journal: Journal, request: Request, path: str, body: b
                     return reply
         if is_ready:
             await asyncio.sleep(backend.entropy(1)[0] / 10_000)
-        else:
-            manifests[source] = await describe_model(journal, caller, source)
+        elif reply.registry is not None:
+            manifests[source] = await describe_model(journal, caller, reply.registry)
     raise Overloaded("other servers are writing to experiments all the time: try again")
 
 

@@ -74,7 +74,7 @@ def add(
         typer.Option(
             metavar="RUN[/TASK]",
             help="Take PATH from the files that a task has kept, such as k3v9x2/job.3 for one"
-            " element of a sweep. The version gets its run, commit and metrics.",
+            " element of a sweep. The version gets its modules, packages, commit and metrics.",
         ),
     ] = None,
     metric: Annotated[
@@ -86,14 +86,15 @@ def add(
         typer.Option(
             metavar="FILE",
             help="requirements.txt, pyproject.toml or conda.yaml with the packages that it needs"
-            " (default: what MLflow or the pickle says).",
+            " (default: those of the run, or what MLflow or the pickle says).",
         ),
     ] = None,
     include: Annotated[
         list[str] | None,
         typer.Option(
             metavar="PATTERN",
-            help="Other files that it needs, such as weights/*.npy; may be repeated.",
+            help="Other files that it needs, such as weights/*.npy; may be repeated. With"
+            " --from-run, they are the task's.",
         ),
     ] = None,
     example: Annotated[

@@ -135,7 +135,7 @@ class CallerHost(Host):
             Path(folder, "manifest.json").write_bytes(manifest)
             run = run_id(os.urandom(8))
             arguments = (action, folder, source, target, run, self.spec.task.name)
-            client.models._warn_of_unstored(Path(folder))
+            client.models._refuse_unstored(Path(folder))
             return run_isolated(Path(folder), score_tables, *arguments)
 
 

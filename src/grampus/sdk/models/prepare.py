@@ -31,6 +31,7 @@ from grampus.sdk.models.formats.file_example import (
 )
 from grampus.sdk.models.formats.huggingface_folder import from_huggingface
 from grampus.sdk.models.formats.mlflow_folder import MLMODEL
+from grampus.sdk.models.formats.model_packages import unknown_modules
 from grampus.sdk.models.formats.reader import (
     from_callable,
     from_mlflow,
@@ -39,6 +40,7 @@ from grampus.sdk.models.formats.reader import (
     is_onnx,
     is_pickle,
 )
+from grampus.sdk.models.formats.task_code import TaskCode
 from grampus.sdk.models.formats.training_columns import is_example_table, with_table, with_types
 from grampus.sdk.models.formats.weight_files import is_huggingface
 from grampus.sdk.models.holdout import check_holdout, size_notes
@@ -57,6 +59,10 @@ _LATER_SHARD = re.compile(r"-(?!00001)\d{5}-of-\d{5}\.gguf\Z")
 _FORMATS = (
     "a folder, hf://OWNER/REPO, an .onnx, .gguf, .pkl, .joblib or .skops file, or a callable as"
     " package.module:name"
+)
+_NAME_PACKAGES = (
+    "With other versions it can answer differently, so name those of its training:"
+    " grampus model add --env requirements.txt"
 )
 #: Name of the rows that an estimator of scikit-learn takes.
 _ROWS = "X"
@@ -86,15 +92,19 @@ def prepare(
     folder: Path | None = None,
     library: LibraryOptions | None = None,
     base_model: Path | None = None,
+    made_by: TaskCode | None = None,
+    is_guarded: bool = True,
 ) -> PreparedModel:
     """Returns the model at `source`. The parameters are those of `Models.add`. `folder` is where
-    modules and `include` are searched; default is the working directory.
+    modules and `include` are searched; default is the working directory. For a model that was
+    `made_by` a task, they come from that task instead. Unless it `is_guarded`, a model whose code
+    or packages are unknown only gets a warning.
 
     Raises InvalidInput with place and reason, and UsageError."""
     folder = folder or Path.cwd()
     library = library or LibraryOptions()
     if base_model is None:
-        found = _read_source(source, folder, library)
+        found = _read_source(source, folder, library, made_by or folder)
     else:
         path = (folder / str(source)).resolve()
         joined = with_base(path, list_model_files(path), (folder / base_model).resolve())
@@ -116,7 +126,12 @@ def prepare(
         # The earlier notes are about packages without a requirement. The caller has named all.
         kept = found.notes if found.format in FOLDER_FORMATS else ()
         found = replace(found, requires=lines, notes=(*kept, *map(str, notes)))
-    extra = list(included_files(include, folder))
+        found = replace(found, gaps=replace(found.gaps, packages=""))
+    extra = list(made_by.included_files() if made_by else included_files(include, folder))
+    if gap := _describe_gap(found, extra, made_by):
+        if is_guarded:
+            raise InvalidInput([Problem(gap)])
+        found = replace(found, notes=(*found.notes, f"warning: {gap}"))
     if is_media_file(example):
         example, names = read_media_file(Path(str(example)), found, names), ()
     if is_table:
@@ -148,6 +163,25 @@ def prepare(
     found = replace(found, files=tuple(files.values()), replaceable=weights)
     declared = {name for name, kind in (types or {}).items() if kind == Kind.FILE}
     return with_file_inputs(found, declared | files_in_example(found))
+
+
+def _describe_gap(model: PreparedModel, extra: list[SourceFile], task: TaskCode | None) -> str:
+    """Returns why the model may not answer as it did when it was made, with the cure, or ""."""
+    gaps = model.gaps
+    if gaps.fault:
+        return gaps.fault
+    if task is not None:
+        stored = {file.path.partition("/")[0].removesuffix(".py") for file in extra}
+        if unknown := unknown_modules({*gaps.modules} - stored, model.requires):
+            why = task.setup.obstacle or (
+                "send it with the task, save it with the model (`code_paths` in MLflow), or name"
+                " its package with `grampus model add --env`"
+            )
+            return (
+                f"the model imports {', '.join(unknown)}, which isn't among the files and packages"
+                f" of {task.setup.title}: {why}"
+            )
+    return gaps.packages and f"{gaps.packages}. {_NAME_PACKAGES}"
 
 
 def _names_columns(signature: Signature | None) -> bool:
@@ -200,7 +234,10 @@ def _with_columns(model: PreparedModel, names: tuple[str, ...]) -> Signature:
 
 
 def _read_source(
-    source: str | Path | Callable[..., Any], folder: Path, library: LibraryOptions
+    source: str | Path | Callable[..., Any],
+    folder: Path,
+    library: LibraryOptions,
+    modules: Path | TaskCode,
 ) -> PreparedModel:
     """Returns the model at `source` without what the caller adds."""
     if callable(source):
@@ -209,13 +246,13 @@ def _read_source(
     if path.name == MLMODEL and path.is_file():
         path = path.parent
     if path.is_dir():
-        return _read_folder(path.resolve(), folder, library)
+        return _read_folder(path.resolve(), modules, library)
     if path.suffix == ".gguf" and path.exists():
         return _as_files((source_file(path, path.parent),))
     if is_onnx(path) and path.exists():
         return from_onnx(path.parent, path.name)
     if is_pickle(path) and path.exists():
-        return from_pickle(path.parent, path.name, folder)
+        return from_pickle(path.parent, path.name, modules)
     if not path.exists():
         if match := _CALL.match(str(source)):
             module, _, name = match.groups()
@@ -241,10 +278,10 @@ def _read_source(
     raise InvalidInput([Problem(text, display(path), allowed=_FORMATS)])
 
 
-def _read_folder(path: Path, folder: Path, library: LibraryOptions) -> PreparedModel:
+def _read_folder(path: Path, modules: Path | TaskCode, library: LibraryOptions) -> PreparedModel:
     """Returns the model in a folder: a library's model, a single model file, or plain files."""
     if (path / MLMODEL).is_file():
-        return from_mlflow(path, folder)
+        return from_mlflow(path, modules)
     files = list_model_files(path)
     models = [each.path for each in files if is_onnx(Path(each.path)) or is_pickle(Path(each.path))]
     if is_huggingface([each.path for each in files]):
@@ -263,7 +300,7 @@ def _read_folder(path: Path, folder: Path, library: LibraryOptions) -> PreparedM
         return _as_files(files, suggest_base(path)) if is_adapter else _as_files(files)
     if is_onnx(Path(models[0])):
         return from_onnx(path, models[0], files)
-    return from_pickle(path, models[0], folder, files)
+    return from_pickle(path, models[0], modules, files)
 
 
 def _as_files(files: tuple[SourceFile, ...], *notes: str) -> PreparedModel:

@@ -17,6 +17,17 @@ class Doubts(Struct, frozen=True):
     types: str = ""
 
 
+class Gaps(Struct, frozen=True):
+    """What a model may lack to answer as it did when it was made."""
+
+    #: Why its packages are unknown, or "". The caller can name them instead.
+    packages: str = ""
+    #: The modules that it imports, and that aren't among its files.
+    modules: tuple[str, ...] = ()
+    #: Why it can't work in any case, or "".
+    fault: str = ""
+
+
 class PreparedModel(Struct, frozen=True):
     """A model before its upload. The fields are those of `domain.model.Manifest`."""
 
@@ -34,6 +45,7 @@ class PreparedModel(Struct, frozen=True):
     #: Whether the server is asked to mark the version; see `Manifest.strict`.
     strict: bool = True
     doubts: Doubts = Doubts()
+    gaps: Gaps = Gaps()
 
     def with_source(self, address: str) -> PreparedModel:
         """Returns the model with a record of where it was downloaded from."""

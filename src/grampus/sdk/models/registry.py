@@ -128,17 +128,19 @@ class Models:
         `base_model`: for an adapter such as LoRA, the folder or `hf://` address of the model that
             it was trained on. The version contains both.
         `from_run`: takes `source` from the files that a task has kept, given as `RUN/TASK`, or
-            `RUN/TASK.3` for an element. The version gets that task's lineage and last metrics.
+            `RUN/TASK.3` for an element. The version gets that task's modules, packages, lineage and
+            last metrics, and `include` names its files too.
         `on_progress`: called while files are downloaded, read and uploaded.
 
         If anything is wrong, it changes nothing and raises InvalidInput with the details.
         """
         from grampus.sdk.models.formats.adapter_base import check_base, read_name
         from grampus.sdk.models.prepare import LibraryOptions, prepare
+        from grampus.tasks.models.guard import is_guarded
 
         _check_names(name, alias)
         with (
-            _kept(self._transport, from_run, source, on_progress) as kept,
+            _kept(self._transport, from_run, source, include, on_progress) as kept,
             _fetched(source if kept is None else None, on_progress) as found,
             _fetched(base_model, on_progress) as base,
         ):
@@ -158,6 +160,8 @@ class Models:
                 types=types,
                 library=library,
                 base_model=None if base_model is None else Path(base_model),
+                made_by=None if kept is None else kept.code,
+                is_guarded=is_guarded(),
             )
             if base_model is not None:
                 adapter = Path(str(source)) if found is None else found.path
@@ -373,8 +377,8 @@ class Models:
         try:
             manifest = write_files(self._transport, found, folder / "files", IGNORE)
             (folder / "manifest.json").write_bytes(manifest.content())
+            self._refuse_unstored(folder)
             opened = LoadedModel(open_isolated(folder))
-            self._warn_of_unstored(folder)
         except BaseException as error:
             shutil.rmtree(folder, ignore_errors=True)
             if isinstance(error, TaskFailure):
@@ -383,11 +387,11 @@ class Models:
         weakref.finalize(opened, shutil.rmtree, folder, ignore_errors=True)
         return opened
 
-    def _warn_of_unstored(self, folder: Path) -> None:
+    def _refuse_unstored(self, folder: Path) -> None:
         """`local()` calls this too, because it can't import this package."""
-        from grampus.sdk.models.formats.named_modules import warn_of_unstored_modules
+        from grampus.sdk.models.formats.named_modules import refuse_unstored_modules
 
-        warn_of_unstored_modules(folder)
+        refuse_unstored_modules(folder)
 
     def update(
         self,
@@ -540,7 +544,11 @@ def _fetched(source: object, on_progress: OnProgress) -> AbstractContextManager[
 
 
 def _kept(
-    transport: Transport, run: str | None, source: object, on_progress: OnProgress
+    transport: Transport,
+    run: str | None,
+    source: object,
+    include: Iterable[str],
+    on_progress: OnProgress,
 ) -> AbstractContextManager[RunFiles | None]:
     """Downloads a model that a task has kept."""
     from grampus.sdk.models.run_files import download_run_files
@@ -549,7 +557,7 @@ def _kept(
         return nullcontext()
     if not isinstance(source, str | Path):
         raise InvalidInput([Problem("must be a path if you pass `from_run`", field="source")])
-    return download_run_files(transport, run, Path(source).as_posix(), on_progress)
+    return download_run_files(transport, run, Path(source).as_posix(), include, on_progress)
 
 
 def _numbers(metrics: Mapping[str, Any]) -> dict[str, float]:

@@ -27,7 +27,7 @@ from grampus.sdk.models.best_score import (
     holdout_of,
     is_accepted,
 )
-from grampus.sdk.models.formats.named_modules import warn_of_unstored_modules
+from grampus.sdk.models.formats.named_modules import refuse_unstored_modules
 from grampus.sdk.models.model_files import list_model_files
 from grampus.sdk.models.prepared import PreparedModel
 from grampus.sdk.models.update_target import find_target, require_holdout
@@ -131,8 +131,8 @@ class _Update:
     ) -> ModelUpdate:
         """Writes the new files. The result says whether they should become a version."""
         base = _download(self._models, self._base, self._folder / "base")
+        refuse_unstored_modules(base)
         before, after, reason = learn(base, self.files, data, seed)
-        warn_of_unstored_modules(base)
         if before is None:
             return ModelUpdate(model=str(self._base), changed=not reason, reason=reason)
         if not self._manifest.learned:

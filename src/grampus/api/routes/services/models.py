@@ -343,7 +343,8 @@ async def add_version(
     elif body.from_run is not None:
         journal = request.app.state.journal
         scratch = None if journal is None else await journal.process.make_scratch()
-        manifest = await describe_kept_model(backend, kept, body.from_run.path, scratch)
+        path = body.from_run.path
+        manifest = await describe_kept_model(backend, rights.caller, kept, path, scratch)
     else:
         raise InvalidInput([Problem("is required", field="manifest")])
     if body.manifest and (missing := await _missing(backend, uploads, manifest.blobs)):

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from grampus.api.backend import Backend
 from grampus.api.experiments.artifacts import store_parts
+from grampus.api.experiments.model_task import ModelTask
 from grampus.api.experiments.registration import describe_files
 from grampus.api.notes.note_room import require_spare
 from grampus.api.offloading.offload import offload
@@ -16,6 +17,7 @@ from grampus.api.routes.runs.archive_index import read_archive
 from grampus.api.routes.runs.kept_files import Archives, KeptFile, find_archives, list_archives
 from grampus.api.routes.runs.runs import find_run
 from grampus.api.schemas.services.models import RunFilesRequest
+from grampus.domain.access.caller import Caller
 from grampus.domain.access.roles import Role
 from grampus.domain.model import MAX_FILES, Manifest, ModelFile, ModelOrigin
 from grampus.domain.model_from_run import choose_files
@@ -77,7 +79,7 @@ async def _choose(backend: Backend, kept: KeptModel, path: str) -> dict[str, tup
 
 
 async def describe_kept_model(
-    backend: Backend, kept: KeptModel, path: str, scratch: Path | None
+    backend: Backend, caller: Caller, kept: KeptModel, path: str, scratch: Path | None
 ) -> Manifest:
     """Stores the kept files at `path` as those of a model, and returns its manifest."""
     chosen = await offload(backend, _choose, backend, kept, path)
@@ -87,7 +89,8 @@ async def describe_kept_model(
         with await backend.blobs.open_file(file.archive) as archive:
             pieces = read_archive(backend.blobs, archive, file.entry)
             files[below] = ModelFile(name, *await store_parts(backend, pieces))
-    manifest = await describe_files(backend, files, scratch)
+    task = ModelTask(kept.origin, caller, is_taken_over=not kept.files.attempt)
+    manifest = await describe_files(backend, files, scratch, task)
     if problems := check_manifest(manifest):
         raise InvalidInput(problems)
     return manifest

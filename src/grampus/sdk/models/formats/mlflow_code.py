@@ -3,12 +3,21 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from pathlib import Path
+
+from msgspec.structs import replace
 
 from grampus.sdk.models.formats.code_files import own_module_files
 from grampus.sdk.models.formats.mlflow_folder import MlflowModel
-from grampus.sdk.models.formats.named_modules import mlflow_modules
+from grampus.sdk.models.formats.named_modules import (
+    mlflow_loaders,
+    mlflow_modules,
+    mlflow_pickles,
+    possible_modules,
+    read_facts,
+)
+from grampus.sdk.models.formats.task_code import TaskCode
 from grampus.sdk.models.model_files import SourceFile
 
 #: MLflow puts the modules of `code_paths` into this folder.
@@ -27,6 +36,23 @@ def missing_modules(
     return [
         each for each in files if each.path not in paths and _top_module(each.path) not in saved
     ]
+
+
+def missing_modules_of_task(
+    folder: Path, files: Mapping[str, SourceFile], task: TaskCode
+) -> tuple[tuple[SourceFile, ...], set[str]]:
+    """Like `missing_modules`, for a model that `task` has made. It also returns the modules that
+    the model imports, and that aren't the user's."""
+    pickles = mlflow_pickles(folder, files)
+    modules = mlflow_loaders(folder).union(*(read_facts(path).modules for path in pickles))
+    present = [
+        replace(file, path=path.removeprefix(_CODE))
+        for path, file in files.items()
+        if path.endswith(".py") and (path.startswith(_CODE) or "/" not in path)
+    ]
+    words = set[str]().union(*map(possible_modules, pickles))
+    own, found = task.module_files(modules, words, present)
+    return tuple(each for each in found if each.path not in files), modules - own
 
 
 def _top_module(path: str) -> str:

@@ -17,18 +17,30 @@ from grampus.domain.validation.model import DATATYPES
 from grampus.errors import InvalidInput, Problem
 from grampus.sdk.models.formats.code_files import (
     callable_files,
-    find_requirements,
     imports_of,
     own_module_files,
 )
 from grampus.sdk.models.formats.examples import EXAMPLE_PATH, translate_mlflow_example
-from grampus.sdk.models.formats.mlflow_code import missing_modules, python_note
+from grampus.sdk.models.formats.mlflow_code import (
+    missing_modules,
+    missing_modules_of_task,
+    python_note,
+)
 from grampus.sdk.models.formats.mlflow_folder import MLMODEL, check_inner_folder, read_mlmodel
-from grampus.sdk.models.formats.named_modules import old_pickle_modules
-from grampus.sdk.models.formats.pickle_file import PickleFacts, read_pickle_facts
-from grampus.sdk.models.formats.skops_file import SKOPS, read_skops_facts, with_stable_numbers
+from grampus.sdk.models.formats.model_packages import with_pins
+from grampus.sdk.models.formats.named_modules import (
+    FROM_SCRIPT,
+    mlflow_modules,
+    old_pickle_modules,
+    possible_modules,
+    read_facts,
+)
+from grampus.sdk.models.formats.pickle_file import PickleFacts
+from grampus.sdk.models.formats.pickle_packages import PickleNeeds, choose_packages
+from grampus.sdk.models.formats.skops_file import SKOPS, with_stable_numbers
+from grampus.sdk.models.formats.task_code import TaskCode
 from grampus.sdk.models.model_files import SourceFile, display, list_model_files, source_file
-from grampus.sdk.models.prepared import Doubts, PreparedModel
+from grampus.sdk.models.prepared import Doubts, Gaps, PreparedModel
 from grampus.sdk.tracing.requirement_files import read_requirements
 from grampus.tasks.models.mlflow_signature import read_signature, read_specs, with_column_names
 from grampus.tasks.models.onnx_file import OnnxFile, read_onnx
@@ -55,9 +67,9 @@ def is_pickle(path: Path) -> bool:
     return path.suffix in PICKLES
 
 
-def from_mlflow(folder: Path, modules: Path) -> PreparedModel:
+def from_mlflow(folder: Path, modules: Path | TaskCode) -> PreparedModel:
     """Returns the model in a folder that MLflow has written. `modules`: where the user's modules
-    are searched if the folder lacks them."""
+    are searched if the folder lacks them, or the task that has made the model."""
     files = {file.path: with_stable_numbers(file) for file in list_model_files(folder)}
     model = read_mlmodel(folder / MLMODEL, files)
     for path in files:
@@ -70,19 +82,27 @@ def from_mlflow(folder: Path, modules: Path) -> PreparedModel:
         note = "its graph is served by onnxruntime, without MLflow"
         signature = with_column_names(found.signature, model.signature)
         return replace(found, signature=signature, notes=(note,))
-    files |= {each.path: each for each in missing_modules(model, folder, files, modules)}
+    notes: list[Problem] = []
+    requires = _with_small_mlflow(_requirements_in(folder, notes))
+    has_main = "__main__" in mlflow_modules(folder, files)
+    gaps = Gaps(fault=f"the model needs code {FROM_SCRIPT}" if has_main else "")
+    if isinstance(modules, TaskCode):
+        own, others = missing_modules_of_task(folder, files, modules)
+        requires = with_pins(requires, modules.setup.requires) or requires
+        gaps = replace(gaps, modules=tuple(others))
+    else:
+        own = tuple(missing_modules(model, folder, files, modules))
+    files |= {each.path: each for each in own}
     example, specs = "", read_specs(model.signature, "input")
     if model.example in files:
         request = translate_mlflow_example((folder / model.example).read_bytes(), specs)
         if request is not None:
             example = EXAMPLE_PATH
             files[example] = SourceFile(example, request, len(request))
-    notes: list[Problem] = []
-    requires = _with_small_mlflow(_requirements_in(folder, notes))
     return PreparedModel(
         ModelFormat.MLFLOW, tuple(files.values()), MLMODEL, read_signature(model.signature),
         requires, example, notes=tuple(filter(None, (*map(str, notes), python_note(model)))),
-        doubts=Doubts(types="" if specs else _NO_SIGNATURE),
+        doubts=Doubts(types="" if specs else _NO_SIGNATURE), gaps=gaps,
     )  # fmt: skip
 
 
@@ -148,48 +168,43 @@ def _check_onnx(model: OnnxFile, place: str) -> list[Problem]:
 
 
 def from_pickle(
-    folder: Path, entry: str, modules: Path, files: tuple[SourceFile, ...] | None = None
+    folder: Path, entry: str, modules: Path | TaskCode, files: tuple[SourceFile, ...] | None = None
 ) -> PreparedModel:
     """Returns the pickle or file of skops `entry` in `folder`, with the modules of the user that it
     imports, and the packages that it needs.
 
-    `modules`: where modules are searched after `folder`. `files`: those of the model; by default
-    only the pickle."""
+    `modules`: where modules are searched after `folder`, or the task that has made the model.
+    `files`: those of the model; by default only the pickle."""
     path = folder / entry
-    own = source_file(path, folder)
-    facts = read_skops_facts(path) if path.suffix == SKOPS else read_pickle_facts(path)
+    model_files = files or (source_file(path, folder),)
+    facts = read_facts(path)
     if not facts.is_pickle:
         text = "is not a pickle: save the model with joblib.dump(model, FILE) or pickle.dump"
         raise InvalidInput([Problem(text, display(path))])
     if facts.main_class:
-        text = (
-            f"needs `{facts.main_class}` from the script that saved it, which no other process can"
-            " import: define it in a module, import it from there, and save the model again"
-        )
-        raise InvalidInput([Problem(text, display(path))])
-    named = {*facts.modules, *old_pickle_modules(path)} - {"__main__"}
-    names, found = own_module_files(sorted(named), folder, modules)
-    others = [module for module in facts.modules if module not in names]
-    versions = {"scikit-learn": facts.sklearn, "skops": facts.skops}
-    known = {name: version for name, version in versions.items() if version}
-    requires, missing = find_requirements(others, known)
-    # What own modules import may be optional, so nothing is said about a missing one.
-    imported, _ = find_requirements(imports_of(found) - {*others}, known)
-    requires = canonical_lines({*requires, *imported})
-    notes: tuple[str, ...] = ()
+        raise InvalidInput([Problem(f"needs `{facts.main_class}` {FROM_SCRIPT}", display(path))])
+    words = old_pickle_modules(path)
+    if isinstance(modules, TaskCode):
+        present = [each for each in model_files if each.path.endswith(".py")]
+        names, found = modules.module_files(facts.modules, possible_modules(path), present)
+        names &= {*facts.modules, *words}
+    else:
+        named = sorted({*facts.modules, *words} - {"__main__"})
+        names, found = own_module_files(named, folder, modules)
     warnings: list[Problem] = []
-    if files and (written := _requirements_in(folder, warnings)):
-        requires, notes = written, tuple(map(str, warnings))
-    elif missing:
-        text = f"it imports {', '.join(missing)}, not installed here: name its package with --env"
-        notes = (text,)
-    elif not facts.modules and not facts.sklearn:
-        notes = ("the packages that it needs are unknown: name them with --env",)
-    model_files = map(with_stable_numbers, files or (own,))
-    all_files = {file.path: file for file in (*found, *model_files)}
+    written = _requirements_in(folder, warnings) if files else ()
+    others = tuple(module for module in facts.modules if module not in names)
+    needs = PickleNeeds(facts, others, imports_of(found), written, words - names)
+    task = modules.setup if isinstance(modules, TaskCode) else None
+    requires, doubt = choose_packages(needs, task)
+    notes = tuple(map(str, warnings))
+    if not (requires or doubt or facts.modules):
+        notes += ("the packages that it needs are unknown: name them with --env",)
+    fault = f"the model needs code {FROM_SCRIPT}" if "__main__" in words else ""
+    all_files = {file.path: file for file in (*found, *map(with_stable_numbers, model_files))}
     return PreparedModel(
         ModelFormat.SKLEARN, tuple(all_files.values()), entry, requires=requires, notes=notes,
-        doubts=_doubts(facts, names),
+        doubts=_doubts(facts, names), gaps=Gaps(doubt, others, fault),
     )  # fmt: skip
 
 
@@ -220,11 +235,7 @@ def from_callable(call: str, folder: Path) -> PreparedModel:
     """Returns `module:name` with the modules of the user that it imports."""
     files, notes = callable_files(call, folder)
     notes += ("without --env, it has the packages that are installed on the workers",)
-    types = (
-        "it has no input signature, so digits in a CSV file reach it as numbers. To declare its"
-        " inputs, add it with --example and a Parquet or CSV file of a few rows"
-    )
-    return PreparedModel(ModelFormat.CALLABLE, files, call, notes=notes, doubts=Doubts(types=types))
+    return PreparedModel(ModelFormat.CALLABLE, files, call, notes=notes)
 
 
 def _requirements_in(folder: Path, notes: list[Problem]) -> tuple[str, ...]:

@@ -18,6 +18,7 @@ from multiprocessing import AuthenticationError
 from multiprocessing.connection import Connection, Listener
 from typing import Any
 
+from grampus.tasks.models.guard import is_guarded
 from grampus.tasks.models.isolation.draws import Borrower, Loan
 from grampus.tasks.models.isolation.generators import States
 from grampus.tasks.models.isolation.messages import (
@@ -72,13 +73,13 @@ def _serve_others(listener: Listener, calls: _Calls) -> None:
 
 def describe_unstored(module: str, path: str) -> str:
     return (
-        f"warning: the model imports {module!r}, which isn't stored with it, so it uses {path}."
-        " To store it, add the model again with --include"
+        f"the model imports {module!r}, which isn't stored with it, and {path} may differ from the"
+        " module of its training. Add the model again with --include"
     )
 
 
 class _ProjectFinder:
-    """Finds a module in the caller's project only if it is nowhere else, and warns about it. The
+    """Keeps the caller's modules from the model, which wouldn't have them in a replica either. The
     order of `sys.path` isn't enough: any module wins over a folder without `__init__.py`."""
 
     def __init__(self, folders: Sequence[str]) -> None:
@@ -96,7 +97,10 @@ class _ProjectFinder:
             return None
         found = PathFinder.find_spec(name, [x for x in places if x not in project])
         if found is None and callers.origin and threading.get_ident() not in self.reading:
-            print(describe_unstored(name, callers.origin), file=sys.stderr)
+            text = describe_unstored(name, callers.origin)
+            if is_guarded():
+                raise ImportError(text, name=name)
+            print(f"warning: {text}", file=sys.stderr)
         return found
 
 

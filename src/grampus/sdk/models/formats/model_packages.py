@@ -1,0 +1,93 @@
+"""Compares the modules that a model imports with a list of packages."""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Iterable, Mapping, Sequence
+from functools import cache
+
+from grampus.domain.definition.canonical_forms import canonical_name
+from grampus.domain.definition.requirements import canonical_lines
+
+#: Modules that are taken for packages even if no list names them, since others require them.
+_WELL_KNOWN = frozenset(
+    "cloudpickle joblib lightgbm mlflow narwhals numpy pandas pyarrow scipy sklearn skops"
+    " threadpoolctl torch xgboost".split()
+)
+_NAME = re.compile(r"[A-Za-z0-9][\w.-]*")
+
+
+def with_pins(own: Sequence[str], pins: Sequence[str]) -> tuple[str, ...]:
+    """Returns the exact packages of a task, and those of a model's `own` list that they lack.
+
+    Returns () if the model asks for other versions. Then the task has only passed it on, or has
+    installed them itself."""
+    from packaging.requirements import InvalidRequirement, Requirement
+
+    pinned = {_name(line): line.partition("==")[2] for line in pins}
+    for line in own:
+        try:
+            allowed = Requirement(line).specifier
+        except InvalidRequirement:  # It is an option, or has hashes.
+            continue
+        exact = {each.version.partition("+")[0] for each in allowed if each.operator == "=="}
+        version = pinned.get(_name(line))
+        if version and version not in exact and not allowed.contains(version, prereleases=True):
+            return ()
+    others = [line for line in own if not _name(line) or _name(line) not in pinned]
+    return canonical_lines([*pins, *others]) if pins else ()
+
+
+def is_package(module: str, requires: Iterable[str]) -> bool:
+    return module in _WELL_KNOWN or canonical_name(module) in map(_name, requires)
+
+
+def unlisted_modules(modules: Iterable[str], requires: Iterable[str]) -> list[str]:
+    """Returns the modules that none of these packages seems to have.
+
+    Pins don't record the modules of a package. So `imblearn` counts as a part of `imbalanced-learn`
+    because it abbreviates it. If that is wrong, the model fails when it is opened."""
+    names = {*map(_name, requires)} - {""}
+    installed = cache(_installed_packages)
+    return [
+        module
+        for module in sorted(modules)
+        if not _is_built_in(module)
+        and not any(_abbreviates(module, name) for name in names)
+        and names.isdisjoint(map(canonical_name, installed().get(module, ())))
+    ]
+
+
+def unknown_modules(modules: Iterable[str], requires: Iterable[str]) -> list[str]:
+    """Like `unlisted_modules`, for a list that may leave out what its packages require."""
+    unlisted = unlisted_modules({*modules} - _WELL_KNOWN, requires)
+    return sorted({*unlisted} - {*_installed_packages()}) if unlisted else []
+
+
+def _installed_packages() -> Mapping[str, list[str]]:
+    """Returns the names of the packages here by their modules, which can take seconds."""
+    from importlib.metadata import packages_distributions
+
+    return packages_distributions()
+
+
+def _is_built_in(module: str) -> bool:
+    """Compiled parts of packages register names such as `_loss`, which no list has."""
+    is_own = module in ("grampus", "copy_reg") or module.startswith("_")
+    return is_own or module in sys.stdlib_module_names
+
+
+def _abbreviates(module: str, package: str) -> bool:
+    module = canonical_name(module)
+    for name in (package, package.removeprefix("python-").removeprefix("py")):
+        rest = iter(name)
+        if name[:1] == module[:1] and all(letter in rest for letter in module.replace("-", "")):
+            return True
+    return module in package.split("-")
+
+
+def _name(line: str) -> str:
+    """Returns "" for an option."""
+    match = _NAME.match(line)
+    return canonical_name(match[0]) if match else ""
