@@ -1,4 +1,4 @@
-"""A program from conda doesn't become its namesake on PyPI unnoticed."""
+"""A program from conda doesn't become its namesake on PyPI."""
 
 from pathlib import Path
 
@@ -16,6 +16,7 @@ WITH_PROGRAMS = [
     "channels: [conda-forge, bioconda]\ndependencies: [python=3.12, bwa, proj, pip: [six]]",
     "channels: https://conda.anaconda.org/bioconda/label/main\ndependencies: [bwa=0.7, proj]",
     "channels: [nvidia]\ndependencies: [bwa, conda-forge::proj]",
+    "channels: [conda-forge]\ndependencies: [numpy, bwa, proj]",
     "dependencies: [bioconda/linux-64::bwa, proj]",
 ]
 
@@ -45,8 +46,7 @@ def test_packages_beside_programs_have_to_be_under_pip(environment, file):
     assert "env.yml" not in validate("channels: [bioconda]\ndependencies: [pip, pip: [pysam]]")
 
 
-def test_with_other_channels_a_note_names_each_package():
+def test_well_known_packages_need_no_pip():
     grampus("init")
-    printed = validate("channels: [conda-forge]\ndependencies: [numpy=2, proj, pip: [six]]")
-    assert "not in conda: numpy, proj\n" in printed
-    assert "warning" not in printed
+    environment = "channels: [bioconda]\ndependencies: [numpy=2, typing_extensions, pip: [pysam]]"
+    assert "env.yml" not in validate(environment)

@@ -147,7 +147,7 @@ def test_what_conda_means_differently_gets_a_note() -> None:
     found = loaded("conda.yaml", files | {"r.txt": "six"})
     assert found.workflow.tasks[0].requires == ("six", "torch==2")
     said = " ".join(map(str, found.notes))
-    for text in ("PyPI", "python=3.9 is left out", "installed as torch", "cpu_0", "`variables`"):
+    for text in ("python=3.9 is left out", "installed as torch", "cpu_0", "`variables`"):
         assert text in said
 
 

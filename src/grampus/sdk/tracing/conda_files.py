@@ -1,7 +1,7 @@
 """Translates the dependencies of a `conda.yaml` to requirements for pip and uv.
 
-Workers install from a Python package index, never from a conda channel. What has no equivalent
-there is refused, and a note names what is translated, left out or renamed.
+Workers install from a Python package index, never from a conda channel. What has no known
+equivalent there is refused, and a note names what is left out or renamed.
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ from collections.abc import Callable, Mapping
 
 import yaml
 
+from grampus.domain.definition.canonical_forms import canonical_name
+from grampus.sdk.tracing.conda_names import SAME_ON_PYPI
 from grampus.system.yaml_limits import load_yaml
 
-#: Channels that mostly have programs. A file that uses one probably lists some, from any channel.
-_PROGRAM_CHANNELS = frozenset({"bioconda", "nvidia"})
-#: Channels whose Python packages have the same names on PyPI, except for those in `_RENAMED`.
-_PUBLIC_CHANNELS = _PROGRAM_CHANNELS.union(
-    "anaconda conda-forge defaults huggingface main nodefaults pkgs pytorch".split()
+#: Channels whose packages in `SAME_ON_PYPI` and `_RENAMED` are those of PyPI.
+_PUBLIC_CHANNELS = frozenset(
+    "anaconda bioconda conda-forge defaults huggingface main nodefaults nvidia pkgs pytorch".split()
 )
 _PUBLIC_HOST = re.compile(r"https?://(conda\.anaconda\.org|repo\.anaconda\.com)/")
 _RENAMED = {
@@ -79,18 +79,14 @@ def read_conda(text: str, note: Callable[[str], None]) -> tuple[list[str], list[
     problems += [f"the channel {problem}" for problem in map(_private_channel, channels) if problem]
     if document.get("variables"):
         note("`variables` are not set: put them in `env` of the workflow")
-    names, remarks = ", ".join(dict.fromkeys(translation.names)), translation.changes
-    used = map(_channel_name, [*channels, *translation.channels])
-    if with_programs := _PROGRAM_CHANNELS.intersection(used):
+    if unknown := ", ".join(dict.fromkeys(translation.unknown)):
         problems.append(
-            f"workers install from PyPI or your index, not from {min(with_programs)}, and these"
-            f" names may mean unrelated packages there: {names}. List Python packages under `pip:`."
+            "workers install from PyPI or your index, not from conda, and these names may mean"
+            f" unrelated packages there: {unknown}. List Python packages under `pip:`."
             " For programs, use `image`, or `micromamba run` in a shell task"
         )
-    elif names:
-        remarks = [f"looked up by name on PyPI or your index, not in conda: {names}", *remarks]
-    if remarks:
-        note("; ".join(remarks))
+    elif translation.changes:
+        note("; ".join(translation.changes))
     return [*translation.lines, *for_pip], problems
 
 
@@ -103,9 +99,8 @@ class _Translation:
     def __init__(self) -> None:
         self.lines: list[str] = []
         self.changes: list[str] = []
-        #: Conda's name of each line, and the channel before its `::`, or "".
-        self.names: list[str] = []
-        self.channels: list[str] = []
+        #: The names that aren't known to mean the same on PyPI.
+        self.unknown: list[str] = []
 
     def add(self, spec: str) -> str:
         """Translates one match specification. Returns what is wrong with it, or ""."""
@@ -131,8 +126,8 @@ class _Translation:
         if name in _RENAMED:
             self.changes.append(f"{name} is installed as {_RENAMED[name]}")
         self.lines.append(_RENAMED.get(name, name) + versions)
-        self.names.append(name)
-        self.channels.append(channel)
+        if name not in _RENAMED and canonical_name(name) not in SAME_ON_PYPI:
+            self.unknown.append(name)
         return ""
 
 
