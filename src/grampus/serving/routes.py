@@ -61,10 +61,6 @@ if TYPE_CHECKING:
 
 EXTENSIONS = ("binary_tensor_data", "model_repository")
 _BINARY = b"application/octet-stream"
-_NO_SIGNATURE = (
-    "; it has no input signature: once it is added with an example of its inputs (grampus model"
-    " add --example FILE), wrong ones are refused with 400"
-)
 _UNLOGGED = UNLOGGED.encode()
 _HANGING = b"the model still computes, but no client waits for the result any more"
 #: The paths that only some Hugging Face models have.
@@ -97,9 +93,6 @@ class Routes:
         self._computation = computation
         #: Numbers of batches, and of requests in them, that the gateways know of.
         self._told = 0, 0
-        #: Text that is added to errors of a model without signature, because its inputs could not
-        #: be checked.
-        self._advice = "" if check.tensors else _NO_SIGNATURE
         self._check = check
         #: True after a request in which an unknown input would have been an error.
         self._has_strict_callers = False
@@ -345,7 +338,7 @@ class Routes:
             if isinstance(result, Exception):
                 if not isinstance(result, Refusal):
                     why = f"{type(result).__name__}: {result}"[:2000]
-                    result = Refusal(500, f"the model has failed: {why}{self._advice}")
+                    result = Refusal(500, f"the model has failed: {why}")
                 send_error(request, result)
                 return
             request.marks += self._computation.batch_marks or describe_output(result)

@@ -101,7 +101,9 @@ def model(tmp_path_factory):
     return load(probe(tmp_path_factory.mktemp("probe"), 2))
 
 
-def test_two_versions_and_the_caller_each_keep_their_modules(project, tmp_path, capsys):
+def test_two_versions_and_the_caller_each_keep_their_modules(
+    project, tmp_path, capsys, monkeypatch
+):
     before = importlib.import_module("own_shop.probe")
     write(project, "own_unstored.py", "RATE = 7")
     write(project, "own_plain/rates.py", "RATE = 8")
@@ -111,6 +113,11 @@ def test_two_versions_and_the_caller_each_keep_their_modules(project, tmp_path, 
         assert [ask(each, code) for each in versions] == [2, 3]
     assert (before.RATE, before.late()) == (100, 100)
     assert capsys.readouterr().err == ""
+    for module in ("own_unstored", "own_plain.rates"):
+        with pytest.raises(ImportError, match=f"imports '{module}', which isn't stored with it"):
+            ask(versions[0], f"__import__('{module}')")
+    (tmp_path / "spec.json").write_text('{"is_guarded": false}')
+    monkeypatch.setenv("GRAMPUS_SPEC", str(tmp_path / "spec.json"))
     assert ask(versions[0], "__import__('own_unstored').RATE") == 7
     assert "imports 'own_unstored', which isn't stored with it" in capsys.readouterr().err
     assert ask(versions[0], "importlib.import_module('own_plain.rates').RATE") == 8

@@ -445,7 +445,7 @@ async def test_a_reranker_takes_the_options_of_coheres_clients(reranker):
             assert str(cut) in str(answer.get("meta"))
         assert "at most 4" in str(await rank("v2", long, truncate=False))
         assert "the query fills" in str(await rank("v2", "1", query="a b c d"))
-        assert "priority" in str((await rank("v2", priority=1))["meta"])
+        assert "meta" not in await rank("v2", priority=1)
         document = {"id": 7, "text": "1", "title": "2"}
         for fields, score in (None, 1), (["title", "text"], 2):
             (found,) = (await rank("v1", document, rank_fields=fields))["results"]

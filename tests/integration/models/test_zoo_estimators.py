@@ -17,6 +17,7 @@ import numpy as np
 import pandas as pd
 from sklearn.compose import make_column_selector, make_column_transformer
 from sklearn.ensemble import HistGradientBoostingRegressor, VotingRegressor
+from sklearn.feature_extraction import DictVectorizer
 from sklearn.feature_extraction.text import CountVectorizer, TfidfVectorizer
 from sklearn.impute import SimpleImputer
 from sklearn.linear_model import LinearRegression, LogisticRegression, Ridge
@@ -40,6 +41,7 @@ LGB |= {"cat_smooth": 0, "n_jobs": 1}
 XGB = {"n_estimators": 3, "n_jobs": 1, "enable_categorical": True, "min_child_weight": 0}
 #: `/invocations` reads CSV only in types that the model records.
 NO_CSV = {"refused": {"csv": "send JSON"}}
+UNTYPED = {"refused": {"csv": "send JSON", "score_csv": "--example"}}
 
 
 def hot():
@@ -116,7 +118,35 @@ def as_array(rows):
     return rows.to_numpy()
 
 
+def as_dicts(rows):
+    return rows.to_dict("records")
+
+
+def as_sparse_dicts(rows):
+    return [{key: x for key, x in row.items() if not pd.isna(x)} for row in as_dicts(rows)]
+
+
+def by_keys(*steps, first=(), sparse=True):
+    return make_pipeline(*first, DictVectorizer(sparse=sparse), *steps, Ridge())
+
+
 ZOO = {
+    "dicts": fitted(by_keys, "rooms,zip,lift,floor area", given=as_dicts),
+    "dicts with columns": fitted(
+        by_keys, "rooms,zip", given=as_dicts, add={"columns": ["rooms", "zip"]}
+    ),
+    "dicts with an example": fitted(by_keys, "rooms,zip", given=as_dicts, example="parquet"),
+    "dicts without keys": fitted(by_keys, "age,city,rooms", given=as_sparse_dicts),
+    "dicts with gaps": fitted(
+        lambda: by_keys(SimpleImputer(), sparse=False), "age,rooms", given=as_dicts
+    ),
+    "own step makes dicts": fitted(
+        lambda: by_keys(first=[FunctionTransformer(own.records)]), "rooms,country", **UNTYPED
+    ),
+    "own step takes dicts": fitted(
+        lambda: by_keys(first=[FunctionTransformer(own.doubled)]), "rooms",
+ given=as_dicts, **UNTYPED,
+    ),
     "numbers": fitted(LinearRegression, "rooms,floor,lift"),
     "missing numbers": fitted(lambda: make_pipeline(SimpleImputer(), Ridge()), "age,kids,rooms"),
     "postal codes": fitted(postal, "rooms,zip"),
@@ -297,6 +327,9 @@ def test_a_type_that_is_unknown_and_matters_has_to_be_declared(tmp_path, capsys)
     )
     check(entry, tmp_path)
     with in_process(add(entry, tmp_path, strict=False)) as served:
+        with pytest.raises(TaskFailure, match=refused["score_csv"]):
+            WAYS["score_csv"](served, entry, entry.table)
+        entry.score = {"is_guarded": False}
         WAYS["score_csv"](served, entry, entry.table)
     assert "warning: column zip can be read as text" in capsys.readouterr().out
     assert "--example" in describe_guess(read_folder(tmp_path / "version"))
@@ -352,3 +385,28 @@ def test_wrong_declarations_are_refused(tmp_path):
     ):
         with pytest.raises(InvalidInput, match=text):
             prepare(source, **options)
+
+
+@pytest.mark.parametrize(
+    ("name", "row", "text"),
+    [
+        ("dicts", {"Rooms": 2, "zip": "01067", "lift": True, "floor area": 9}, "lacks the columns"),
+        ("dicts", {"rooms": "2"}, "takes numbers"),
+        ("dicts", {"zip": 1067}, "takes text"),
+        ("own step takes dicts", {"Rooms": 2}, "can't find a column"),
+        ("later step", {"Rooms": 2, "floor": 1, "zip": "01067"}, "can't find a column"),
+        ("later step", {"rooms": 2, "floor": 1, "Zip": "01067"}, "can't find a column"),
+        ("ambiguous gap", {"age": None, "rooms": 2}, "as 0 or as NaN"),
+    ],
+)
+def test_a_wrong_column_is_the_callers_error(tmp_path, name, row, text):
+    forest = make_pipeline(DictVectorizer(sparse=False), DecisionTreeClassifier(random_state=0))
+    entries = {
+        "later step": fitted(
+            lambda: by_parts((hot(), ["zip"]), first=[own.WithProduct()]), "rooms,floor,zip"
+        ),
+        "ambiguous gap": fitted(lambda: forest, "age", FLATS["age"].isna(), given=as_dicts),
+    }
+    with in_process(add((ZOO | entries)[name](tmp_path), tmp_path)) as served:
+        answer = served.http.post(served.invocations, json={"dataframe_records": [row]})
+    assert (answer.status_code, text in answer.text) == (400, True), answer.text

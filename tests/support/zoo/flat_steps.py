@@ -25,6 +25,14 @@ def codes(table):
     return pd.DataFrame({"size": table["size"].cat.codes, "kids": gaps.fillna(0)})
 
 
+def records(table):
+    return table.to_dict("records")
+
+
+def doubled(rows):
+    return [{"beds": 2 * row["rooms"]} for row in rows]
+
+
 class Step(TransformerMixin, BaseEstimator):
     """Records no names of columns."""
 

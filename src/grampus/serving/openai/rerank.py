@@ -34,7 +34,6 @@ class RerankRequest(Struct):
     rank_fields: Annotated[tuple[str, ...], Meta(min_length=1, max_length=100)] = ("text",)
     max_tokens_per_doc: _Count | None = None
     max_chunks_per_doc: Annotated[int, Meta(ge=1, le=100)] | None = None
-    priority: int = 0
 
     @property
     def texts(self) -> list[str]:
@@ -87,9 +86,6 @@ def write_ranking(asked: RerankRequest, name: str, cut: list[int], result: Resul
             given = asked.documents[index]
             results[-1]["document"] = {"text": given} if isinstance(given, str) else given
     answer: dict[str, Any] = {"id": str(uuid.uuid4()), "model": name, "results": results}
-    warnings = [f"only the beginning of the documents {cut} was ranked"] if cut else []
-    if asked.priority:
-        warnings.append("`priority` has no effect: requests are answered in their order")
-    if warnings:
-        answer["meta"] = {"warnings": warnings}
+    if cut:
+        answer["meta"] = {"warnings": [f"only the beginning of the documents {cut} was ranked"]}
     return msgspec.json.encode(answer)

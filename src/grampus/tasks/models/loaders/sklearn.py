@@ -3,10 +3,13 @@ pickles. Opening one runs its code."""
 
 from __future__ import annotations
 
+import re
 import sys
+import traceback
 import warnings
-from collections.abc import Iterator, Mapping, Sequence
-from functools import lru_cache
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import lru_cache, partial
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -14,15 +17,16 @@ import cloudpickle
 import numpy as np
 from msgspec.structs import replace
 
-from grampus.domain.column_types import Kind
+from grampus.domain.column_types import Kind, list_columns
 from grampus.domain.model import Signature, Tensor
-from grampus.tasks.failure import TaskFailure
+from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.models.loaders.estimator import PROBABILITIES, learn_rows, predict_all
 from grampus.tasks.models.loaders.library_code import has_only_library_code
 from grampus.tasks.models.loaders.pickles import SKOPS, load_pickle
 from grampus.tasks.models.model import ModelFolder
 from grampus.tasks.models.table_model import Column, TableModel, same_outputs
 from grampus.tasks.models.tensors import Array, as_declared
+from grampus.tasks.models.training.dict_rows import MissingKey, as_dicts
 from grampus.tasks.models.training.layout import Layout
 from grampus.tasks.models.training.steps import find_row_width
 from grampus.tasks.wrong_input import WrongInput
@@ -30,6 +34,19 @@ from grampus.tasks.wrong_input import WrongInput
 #: Name of the rows that an estimator takes.
 ROWS = "X"
 _MAX_LABELS = 2_000
+#: Errors by which scikit-learn says that a table lacks a column.
+_NO_COLUMN = re.compile(r"columns are missing|seen at fit time, yet now missing|is not a column")
+
+
+def _lacks_column(error: Exception) -> bool:
+    """Returns True if a step has looked for a column in vain."""
+    if isinstance(error, AttributeError):  # A step that wants an array fails in this way too.
+        return type(error.obj).__name__ == "DataFrame" and not hasattr(np.ndarray, error.name or "")
+    if isinstance(error, KeyError) and error.args and isinstance(error.args[0], str):
+        *_, (frame, _) = traceback.walk_tb(error.__traceback__)
+        is_pandas: bool = frame.f_globals.get("__name__", "").startswith("pandas.")
+        return is_pandas or isinstance(error, MissingKey)
+    return isinstance(error, ValueError) and _NO_COLUMN.search(str(error)) is not None
 
 
 class SklearnModel(TableModel):
@@ -104,7 +121,8 @@ class SklearnModel(TableModel):
         if not self.names:
             inputs = {own: inputs[name] for own, name in self.match([*inputs]).items()}
         outputs = self._predict_columns(inputs)
-        if self.strict and not self.names and not self.is_positional and len(inputs) > 1:
+        is_by_name = self.names or self._layout.dicts.is_first
+        if self.strict and not is_by_name and not self.is_positional and len(inputs) > 1:
             self._check_order(inputs, outputs)
         return outputs
 
@@ -129,6 +147,10 @@ class SklearnModel(TableModel):
         layout = self._layout
         if self.strict and layout.width and matrix.ndim == 2 and matrix.shape[1] != layout.width:
             raise WrongInput(f"the model takes {layout.width} columns, not {matrix.shape[1]}")
+        if layout.dicts.is_first:
+            if matrix.shape[1:] != (len(self.names),):
+                raise WrongInput("the model takes columns by name: send each row as an object")
+            return self._predict_columns(dict(zip(self.names, matrix.T, strict=True)))
         if matrix.ndim != 2 or matrix.shape[1] != len(self.names):
             return self._predict(matrix)
         columns = self.columns(self.names).values()
@@ -146,18 +168,51 @@ class SklearnModel(TableModel):
 
     def _predict_columns(self, inputs: Mapping[str, Array]) -> dict[str, Array]:
         """Predicts with the first form of the rows that the estimator takes."""
-        first: Exception | None = None
-        for rows in self._forms(inputs):
-            try:
-                return self._predict(rows)
-            except MemoryError:
+        errors: list[Exception] = []
+        if self._layout.dicts.is_first and any(map(len, inputs.values())):
+            return self._predict_dicts(inputs)
+        tries: Iterator[Callable[[], dict[str, Array]]]
+        tries = (partial(self._predict, rows) for rows in self._forms(inputs))
+        if self._layout.dicts.is_used:  # An earlier step takes either dicts or a table.
+            tries = chain([partial(self._predict_dicts, inputs)], tries)
+        try:
+            for predict in tries:
+                try:
+                    return predict()
+                except MemoryError:
+                    raise
+                except Exception as error:  # Steps of the user can raise anything for a wrong form.
+                    errors.append(error)
+        except ModuleNotFoundError:  # Only a table needs pandas.
+            if not self._layout.dicts.is_used:
                 raise
-            except Exception as error:  # Steps of the user can raise anything for a wrong form.
-                first = first or error
-        assert first is not None
         if self.strict and not any(map(len, inputs.values())):
-            raise WrongInput("the model needs at least one row") from first
-        raise first
+            raise WrongInput("the model needs at least one row") from errors[0]
+        # Later forms are only guesses, in which a step may well miss its columns.
+        likely = errors[: 1 + self._layout.dicts.is_used]
+        if not self.names and (lacking := next(filter(_lacks_column, likely), None)):
+            raise WrongInput(
+                f"the model can't find a column among {list_columns(inputs)}: {one_line(lacking)}"
+            ) from lacking
+        raise errors[0]
+
+    def _predict_dicts(self, inputs: Mapping[str, Array]) -> dict[str, Array]:
+        """A missing number may have been NaN in the training, or a key that was left out."""
+        dicts = self._layout.dicts
+        dicts.check(inputs, is_named=bool(self.names))
+        gaps = dicts.number_gaps(inputs)
+        if not gaps or dicts.expects_nan:
+            return self._predict(as_dicts(inputs, gaps))
+        try:
+            with_nan = self._predict(as_dicts(inputs, gaps))
+        except ValueError:  # Most estimators refuse NaN.
+            return self._predict(as_dicts(inputs))
+        if not same_outputs(with_nan, self._predict(as_dicts(inputs))):
+            raise WrongInput(
+                f"the model can read a missing {gaps[0]!r} as 0 or as NaN, and the predictions"
+                " differ: pass 0, or put an imputer into the pipeline"
+            )
+        return with_nan
 
     def _forms(self, inputs: Mapping[str, Array]) -> Iterator[Any]:
         """Yields the rows in the forms that the training may have had, the likeliest first."""
@@ -215,6 +270,8 @@ class SklearnModel(TableModel):
         """Returns a matrix of numbers if the model takes one."""
         if declared is None and self._layout.width:
             declared = Signature((Tensor(ROWS, "FP64", (-1, self._layout.width), self.names),))
+        if self._layout.dicts.is_used:
+            return None
         names = self.names or [*map(str, range(self._layout.width))]
         columns = self.columns(names).values()
         kinds = {Kind.CATEGORY if column.order else column.kind for column in columns}

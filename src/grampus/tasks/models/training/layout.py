@@ -14,6 +14,7 @@ from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.model import ModelFolder
 from grampus.tasks.models.table_model import DECLARE_TYPES, Column
 from grampus.tasks.models.training.boosters import of_order
+from grampus.tasks.models.training.dict_rows import DictRows
 from grampus.tasks.models.training.steps import (
     find_columns,
     find_later_columns,
@@ -40,12 +41,14 @@ class Layout:
         self.width = len(self.recorded) or find_width(estimator)
         # A pipeline that begins with a step of the user has recorded only what later steps get.
         self._later = find_later_columns(estimator)
+        self.dicts = DictRows(estimator)
+        has_later = bool(self._later) or self.dicts.is_used
         given = _declared_names(version.manifest.signature, self.width)
         self._renamed: set[str] = set()
         if self.recorded:
             found = find_columns(estimator, self.recorded, {})
             self._renamed = {name for name, column in found.items() if column.is_renamed}
-        elif not given and (types.is_exact or (types.is_table and not self._later)):
+        elif not given and (types.is_exact or (types.is_table and not has_later)):
             given = tuple(self._declared)
         #: The columns of an example table, which may have more than the training, or ().
         self._example = tuple(self._declared) if types.is_table else ()
@@ -59,11 +62,15 @@ class Layout:
         self._declared = {self._own_name(name): each for name, each in self._declared.items()}
         #: Whether the estimator takes a data frame rather than an array. If it is not sure, a
         #: version that is not strict first gets an array, which its callers may rely on.
-        self.takes_frame = bool(self.recorded) or (bool(self._later) and self._strict)
-        self.is_positional = not self.names and not self._later
+        self.takes_frame = bool(self.recorded) or (
+            has_later and self._strict and not self.dicts.is_first
+        )
+        self.is_positional = not self.names and not has_later
 
     def columns(self, names: tuple[str, ...]) -> dict[str, Column]:
         """Returns what is known about the columns with these names."""
+        if self.dicts.keys:
+            return {name: self.dicts.keys.get(name, Column(Kind.UNUSED)) for name in names}
         if self.names or self.is_positional:
             found = find_columns(self._estimator, names, self._declared)
         else:
