@@ -94,7 +94,9 @@ def test_only_groups_with_a_changed_file_are_scored_again(folder, sizes, monkeyp
     text(folder, "00.jpg", b"y")  # It has the same size.
     os.utime(folder / "in/00.jpg", (1, 1))
     assert score(folder, "in/*.jpg", "run-3") == {"rows": 40, "files": 1, "before": 1}
-    score(folder, "in/0*.jpg", "run-4")
+    for path in (folder / "in").glob("[1-4]*"):
+        path.unlink()
+    score(folder, "in/*.jpg", "run-4")
     assert [path.name for path in (folder / "out").glob("*.csv")] == ["in.csv"]
 
 
@@ -209,3 +211,13 @@ def test_a_second_text_that_the_model_does_not_read_gets_a_warning(folder, sizes
     score(folder, "in/a.parquet")
     (warning,) = [line for line in capsys.readouterr().out.splitlines() if "warning" in line]
     assert warning.endswith("the model doesn't read the column 'text_pair'")
+
+
+def test_the_results_of_other_files_in_a_folder_are_not_replaced(folder: Path, sizes) -> None:
+    for name in ("a1.jpg", "a2.jpg", "b1.jpg"):
+        text(folder, name, b"\xff")
+    score(folder, "in/a*")
+    assert "out/in.csv has the results of in/a1.jpg" in failure(folder, pattern="in/b*")
+    (folder / "in/a1.jpg").unlink()
+    score(folder, "in")
+    assert [row[0] for row in rows(folder, "in.csv")] == ["path", "a2.jpg", "b1.jpg"]

@@ -189,7 +189,7 @@ def test_a_partition_can_have_no_value(score) -> None:
 
 
 def test_what_spark_has_not_committed_is_left_out(score, capsys: pytest.CaptureFixture) -> None:
-    names = ["a.csv", "_SUCCESS", "_temporary/0/b.csv", ".staging/c.csv", "_d.csv", "e.csv.zip"]
+    names = ["a.csv", "_SUCCESS", "_temporary/0/b.csv", ".staging/c.csv", "_d.csv", "e.csv.bak"]
     assert score(dict.fromkeys(names, "carrier,seats\nAA,2\n"))["rows"] == 1
     assert "in/_d.csv (names that begin with _ are" in capsys.readouterr().out
     Path("in/e.csv.zip").unlink()

@@ -27,15 +27,41 @@ def test_leading_zeros_that_matter_have_to_be_declared(tmp_path):
             assert [*WAYS["score_csv"](served, entry, entry.table)["predict"]] == ["1", "0"]
 
 
-def test_numbers_that_become_text_warn_on_the_run(tmp_path, monkeypatch):
+@pytest.mark.parametrize(
+    ("code", "a", "b"),
+    [
+        ("a * 2", ["500", "-"], ["1", "2"]),
+        ("a * 2", ["1,234", "2,500"], ["1", "2"]),
+        ("a * 2", ["5e2", "n.a.", "?"], ["1", "2", "3"]),
+        ("a + b", ["1500.5", "-"], ["-", "2"]),
+        ("a == 500", [*"123456789" * 9, "500", "12 km"], ["1"] * 83),
+    ],
+)
+def test_numbers_that_become_text_are_refused(tmp_path, code, a, b):
     import pandas as pd
 
-    monkeypatch.setenv("GRAMPUS_METRICS", str(tmp_path / "metrics"))
-    (tmp_path / "total.py").write_text("def predict(a, b):\n    return a + b\n")
-    entry = Entry("total:predict", pd.DataFrame({"a": ["1500.5", "-"], "b": ["2", "-"]}), dict)
+    name = f"total{abs(hash((code, *a)))}"
+    (tmp_path / f"{name}.py").write_text(f"def predict(a, b):\n    return {code}\n")
+    entry = Entry(f"{name}:predict", pd.DataFrame({"a": a, "b": b}), dict)
     with in_process(add(entry, tmp_path)) as served:
-        WAYS["score_csv"](served, entry, entry.table)
-    assert "column a has '-'" in (tmp_path / "metrics").read_text()
+        with pytest.raises(TaskFailure, match=r"column a: has '.*instead of numbers.*--example"):
+            WAYS["score_csv"](served, entry, entry.table)
+
+
+@pytest.mark.parametrize(
+    ("name", "code", "expected"),
+    [
+        ("cleans", "pd.Series(pd.to_numeric(a, errors='coerce')).fillna(0) * 2", ["1000", "0"]),
+        ("reads", "[each.lower() for each in a]", ["500", "a/5"]),
+    ],
+)
+def test_a_model_that_expects_text_among_numbers_gets_it(tmp_path, name, code, expected):
+    import pandas as pd
+
+    (tmp_path / f"{name}.py").write_text(f"import pandas as pd\npredict = lambda a: {code}\n")
+    entry = Entry(f"{name}:predict", pd.DataFrame({"a": ["500", "A/5"]}), dict)
+    with in_process(add(entry, tmp_path)) as served:
+        assert [*WAYS["score_csv"](served, entry, entry.table)["predict"]] == expected
 
 
 def test_a_number_among_free_texts_is_no_reason_to_warn(tmp_path, monkeypatch):

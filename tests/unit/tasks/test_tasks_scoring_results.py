@@ -23,7 +23,7 @@ def test_a_run_that_goes_on_after_days_can_write_results(tmp_path: Path) -> None
     results = opened(tmp_path)
     with results.writing("a.csv", "k" * 64, "/data/a.csv") as writing:
         Path(writing.path).write_text("x\n1\n")
-    assert results.find("a.csv", "k" * 64) is not None
+    assert results.find("a.csv", "k" * 64, str) is not None
 
 
 def test_a_task_may_end_while_another_one_still_divides_a_file(tmp_path: Path) -> None:

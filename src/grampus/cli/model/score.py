@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from grampus.cli.deadline import WaitTimeout, wait_limit
-from grampus.cli.model.guesses import warn_of_guesses
 from grampus.cli.model.own_run import start_own_run
 from grampus.cli.options import Connect, Format, Output
 from grampus.cli.output import count_text, escape, note, print_data, print_json
@@ -163,7 +162,6 @@ def score(
     )
     with connect() as client:
         version = client.models.resolve(model)
-        warn_of_guesses(version)
         workers = [*client.workers()]
         count, unseen = count_parts(workers, group, paths, target, version, resources)
         if unseen and all(map(is_visible, paths)) and _has_worker_here(client, workers, group):

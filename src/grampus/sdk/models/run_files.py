@@ -75,6 +75,7 @@ def download_run_files(
 
         for name in chosen:
             download(folder / "model", name, on_read)
+        others: dict[str, Callable[[], Path]]
         others = {name: cache(partial(download, folder / "kept", name)) for name in sizes}
         others |= {
             name: partial(_refuse_left_out, title, line)

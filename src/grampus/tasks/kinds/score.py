@@ -16,13 +16,14 @@ from grampus.domain.workflow import Score, Task
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.installer.extras import missing_on_worker
 from grampus.tasks.scoring.replaced_target import check_target
+from grampus.tasks.spec import Spec
 
 
-def run(action: Score, scope: Mapping[str, Any], task: Task) -> dict[str, int]:
+def run(action: Score, scope: Mapping[str, Any], spec: Spec) -> dict[str, int]:
     """Returns how many rows and files this task has scored, and how many were done before.
 
     Raises TaskFailure, after all files that have no fault are done."""
-    folder = os.environ.get("GRAMPUS_MODEL")
+    folder, task = os.environ.get("GRAMPUS_MODEL"), spec.task
     if folder is None:
         raise TaskFailure(
             f"there was no model {action.model} when the run was created: register it (grampus"
@@ -52,7 +53,18 @@ def run(action: Score, scope: Mapping[str, Any], task: Task) -> dict[str, int]:
     check_target(target, is_command=has_name and task.name == f"part_{action.part + 1}")
     action = replace(action, params=evaluate(action.params, scope))
     version = "@".join(os.environ.get(f"GRAMPUS_MODEL_{each}", "") for each in ("NAME", "VERSION"))
-    return score_tables(action, folder, source, target, scope["run"]["id"], task.name, version)
+    arguments = action, folder, source, target, scope["run"]["id"], task.name, version
+    return score_tables(*arguments, _find_copies(spec), spec.is_guarded)
+
+
+def _find_copies(spec: Spec) -> dict[str, str]:
+    """Returns names for the folders whose paths differ from one attempt to the next."""
+    from grampus.domain.datasets.options import uses_of
+
+    copies = {os.path.abspath(use.folder): use.dataset for use in uses_of(spec.task)}
+    if copies:
+        copies.setdefault(os.getcwd(), "the workflow's files")
+    return copies | ({spec.scratch: "the task's inputs"} if spec.scratch else {})
 
 
 def _check_kept(target: str, task: Task) -> None:

@@ -25,6 +25,9 @@ FILES_AS_ROWS = (
     "To score each file as a row, use a model that takes a file, and a pattern that matches no"
     " tables, such as 'photos/*.jpg'"
 )
+_UNREAD_TABLE = re.compile(
+    r"\.((csv|tsv|parquet)\.(br|gz|lz4|snappy|zip|zst)|arrow|avro|feather|jsonl|ndjson|orc)\Z", re.I
+)
 _MAGIC = re.compile(r"[*?\[]")
 
 
@@ -48,13 +51,14 @@ def find_files(
     target: str,
     note: Callable[[str], object] = lambda _: None,
     takes_files: Callable[[], bool] = lambda: False,
+    refuse: Callable[[str], object] = lambda _: None,
 ) -> list[DataFile]:
     """Returns the files that match, sorted by path. A folder stands for all tables in it.
 
     The results have the paths of the files, without the folders that all patterns share. `target`
     is the folder of the results: files in it are not scored. Raises TaskFailure if a pattern
     matches nothing, if all files are in `target`, or if one is not a table. `note` gets a message
-    if files are left out that may contain rows.
+    if files are left out that may contain rows, and `refuse` if one surely does.
 
     If there is no table and the model `takes_files`, it returns the other files."""
     target = os.path.abspath(target)
@@ -95,8 +99,24 @@ def find_files(
             f" {', '.join(COMPRESSED)} after the latter). {FILES_AS_ROWS}"
         )
     if left_out := {path for path in left_out - set(found) if not path.startswith(target + os.sep)}:
+        if unread := _unread_tables(left_out, found):
+            refuse(
+                f"{unread[0]} has rows in a format that can't be scored: convert it to Parquet or"
+                " CSV, or leave it out with a pattern such as 'flights/*.csv'"
+            )
         note(_left_out(left_out))
     return files
+
+
+def _unread_tables(left_out: Iterable[str], scored: Iterable[str]) -> list[str]:
+    """Returns the tables in other formats, except those like `a.csv.zip` beside `a.csv`."""
+
+    def stem(path: str) -> tuple[str, str]:
+        return os.path.dirname(path), os.path.basename(path).partition(".")[0]
+
+    stems = {*map(stem, scored)}
+    others = (path for path in left_out if _UNREAD_TABLE.search(path) and not is_table(path))
+    return sorted(path for path in others if stem(path) not in stems)
 
 
 def _other_files(patterns: Sequence[str], target: str) -> list[str]:

@@ -32,10 +32,11 @@ from grampus.tasks.scoring.columns import InputColumns
 from grampus.tasks.scoring.faults import RowFault
 from grampus.tasks.scoring.file_cells import as_files
 from grampus.tasks.scoring.file_rows import FileRows
+from grampus.tasks.scoring.mixed_columns import MixedColumn, find_misread, read_mixed
 from grampus.tasks.scoring.notices import notice
 from grampus.tasks.scoring.prediction import try_rows
 from grampus.tasks.scoring.rows import Rows
-from grampus.tasks.scoring.values import as_input, find_text, is_free_text
+from grampus.tasks.scoring.values import as_input, is_free_text
 from grampus.tasks.wrong_input import WrongInput
 
 #: Number of rows that show whether the model takes a type at all.
@@ -58,14 +59,12 @@ class _Other(NamedTuple):
 
 
 class InputReader:
-    def __init__(self, model: Model) -> None:
-        self._model = model
+    def __init__(self, model: Model, is_guarded: bool = True) -> None:
+        self._model, self._is_guarded = model, is_guarded
         #: Whether the model takes any text in a column, for the columns that were tried.
         self._takes_text: dict[str, bool] = {}
         #: The columns about which the log has a warning.
         self._warned: set[str] = set()
-        #: Those that were reported for having both numbers and text.
-        self._mixed: set[str] = set()
 
     def read(self, batch: Any, inputs: Sequence[InputColumns], rows: Rows) -> dict[str, Array]:
         """Returns the inputs by name for a batch of `rows`. Raises RowFault."""
@@ -78,6 +77,7 @@ class InputReader:
             known = {} if is_matrix else model.columns(model.names or [e.name for e in inputs])
         arrays: dict[str, Array] = {}
         others: dict[str, _Other] = {}
+        mixed: dict[str, MixedColumn] = {}
         for wanted in inputs:
 
             def read(datatype: str, wanted: InputColumns = wanted) -> Array:
@@ -118,18 +118,27 @@ class InputReader:
             if other is not None:
                 others[name] = other
             elif is_text and not wanted.datatype and arrays[name].dtype.kind == "O":
-                if column is None or (column.kind is Kind.UNKNOWN and not column.categories):
-                    self._warn_of_numbers_as_text(batch, wanted, rows)
+                is_unknown = column is None or (
+                    column.kind is Kind.UNKNOWN and not column.categories
+                )
+                if is_unknown and name not in self._warned and not is_free_text(values):
+                    if (found := read_mixed(arrays[name])) is not None:
+                        mixed[name] = found
         titles = {each.name: names[each.columns[0]] for each in inputs}
-        return self._choose(arrays, others, titles) if others else arrays
+        arrays = self._choose(arrays, others, titles) if others else arrays
+        if name := find_misread(model, arrays, mixed):
+            text = (
+                f"has {mixed[name].cell[:80]!r}, so the model would get texts instead of numbers,"
+                f" and the predictions differ. Correct such cells, or {DECLARE_TYPES}"
+            )
+            self._refuse(name, titles[name], text, self._is_guarded)
+        return arrays
 
-    def _warn_of_numbers_as_text(self, batch: Any, wanted: InputColumns, rows: Rows) -> None:
-        """One cell such as `-` turns all numbers in a column of unknown type into text."""
-        if wanted.name not in self._mixed:
-            text = find_text(batch, [wanted], rows.columns, rows.separator)
-            if text and not is_free_text(batch.column(wanted.columns[0])):
-                self._mixed.add(wanted.name)
-                notice(text, "warning: ")
+    def _refuse(self, name: str, title: str, text: str, is_fault: bool) -> None:
+        if is_fault:
+            raise RowFault(None, title, text)
+        self._warned.add(name)
+        notice(f"column {title} {text}", "warning: ")
 
     def _choose(
         self, arrays: dict[str, Array], others: Mapping[str, _Other], titles: Mapping[str, str]
@@ -155,10 +164,8 @@ class InputReader:
         for name in doubts if expected is not None else ():
             found = try_rows(self._model, {**chosen, name: others[name].read()})
             if found is not None and expected is not None and not same_outputs(found, expected):
-                if self._model.strict:
-                    raise RowFault(None, titles[name], _ambiguous(chosen[name]))
-                self._warned.add(name)
-                notice(f"column {titles[name]} {_ambiguous(chosen[name])}", "warning: ")
+                is_fault = self._model.strict or self._is_guarded
+                self._refuse(name, titles[name], _ambiguous(chosen[name]), is_fault)
         return chosen
 
     def _may_be_text(self, arrays: Mapping[str, Array], name: str) -> bool:

@@ -49,11 +49,11 @@ class Piece(NamedTuple):
     #: The files that are its rows. Then `file` is their folder.
     members: tuple[DataFile, ...] = ()
 
-    def key(self, settings: Sequence[object]) -> str:
+    def key(self, source: str, settings: Sequence[object]) -> str:
         """Returns a hash that identifies the result. The result is valid as long as the file and
-        `settings` are the same."""
+        `settings` are the same. `source` is the file's `Sources.name`."""
         file = self.file
-        parts = [self.result, file.size, file.changed, *self.extent, *settings]
+        parts = [self.result, source, file.size, file.changed, *self.extent, *settings]
         parts += [(each.result, each.size, each.changed) for each in self.members]
         return hashlib.sha256(json.dumps(parts).encode()).hexdigest()
 

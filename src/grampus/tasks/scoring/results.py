@@ -11,14 +11,16 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TypeVar
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.scoring.notices import Refuse, fail
 
 FOLDER = ".grampus"
 #: Claims and unfinished files of a run are deleted after this many seconds without a change.
@@ -30,13 +32,24 @@ class Record(Struct, frozen=True):
 
     #: See `Piece.key`.
     key: str
-    #: Path of the scored file.
+    #: The scored file, or the folder of `members`. See `Sources.name`.
     source: str
     rows: int
     #: Size of the result in bytes.
     size: int
     #: The run that has written it.
     run: str
+    #: See `Sources.stamp`. Records of earlier releases have none.
+    stamp: str = ""
+    #: The files that are its rows.
+    members: tuple[str, ...] = ()
+
+
+def describe_clash(result: str, source: str) -> str:
+    return (
+        f"{result} has the results of {source}, which this run would replace. Give each source its"
+        " own folder for results, as in `scored/monday`, or delete that file first"
+    )
 
 
 T = TypeVar("T")
@@ -46,11 +59,11 @@ _RECORDS = msgspec.json.Decoder(Record)
 class Results:
     """The folder of the results, as one task uses it."""
 
-    def __init__(self, folder: str, run: str, task: str, now: int) -> None:
+    def __init__(self, folder: str, run: str, task: str, now: int, refuse: Refuse = fail) -> None:
         """`run`, `task`: the run and the task that write results. `now`: wall time in ms. Raises
         TaskFailure if the folder cannot be written to."""
         self.folder = os.path.abspath(folder)
-        self._run, self._task = run, task
+        self._run, self._task, self._refuse = run, task, refuse
         self._records = os.path.join(self.folder, FOLDER, "done")
         self._own = os.path.join(self.folder, FOLDER, "runs", run)
         try:
@@ -59,8 +72,24 @@ class Results:
         except OSError as error:
             raise TaskFailure(f"{folder} cannot be written to: {error.strerror}") from None
         self._delete_old(now / 1000 - OLD_S)
+        #: What `read_all` has found, also for results that were deleted.
+        self._seen: dict[str, Record] = {}
 
-    def find(self, result: str, key: str) -> Record | None:
+    def read_all(self) -> dict[str, Record]:
+        """Returns the records of the results that exist."""
+        for base, _, names in os.walk(self._records):
+            for name in (each for each in names if each.endswith(".json")):
+                path = os.path.join(base, name.removesuffix(".json"))
+                result = os.path.relpath(path, self._records)
+                if (record := self._read(result)) is not None:
+                    self._seen[result] = record
+        return {
+            result: record
+            for result, record in self._seen.items()
+            if os.path.exists(os.path.join(self.folder, result))
+        }
+
+    def find(self, result: str, key: str, stamp: Callable[[], str]) -> Record | None:
         """Returns the record of a result, or None if the result is not complete or not valid."""
         record = self._read(result)
         if record is None or record.key != key:
@@ -69,7 +98,7 @@ class Results:
             size = os.stat(os.path.join(self.folder, result)).st_size
         except OSError:
             return None
-        return record if size == record.size else None
+        return record if size == record.size and record.stamp == stamp() else None
 
     def claim(self, key: str, fallback: bool) -> bool:
         """Claims a piece for this task. Returns True if this task has to score it: no other task of
@@ -104,7 +133,9 @@ class Results:
         return msgspec.convert(made, kind)
 
     @contextmanager
-    def writing(self, result: str, key: str, source: str) -> Iterator[Writing]:
+    def writing(
+        self, result: str, key: str, source: str, stamp: str = "", members: Sequence[str] = ()
+    ) -> Iterator[Writing]:
         """Yields a temporary file for a result. When the block ends without an exception, the file
         is synced and renamed, and then the record is written."""
         path = os.path.join(self.folder, result)
@@ -116,21 +147,30 @@ class Results:
                 os.fsync(file.fileno())
             size = os.stat(aside).st_size
             os.makedirs(os.path.dirname(path), exist_ok=True)
+            record = Record(key, source, written.rows, size, self._run, stamp, tuple(members))
+            self._reserve(result, replace(record, key=""))
             os.replace(aside, path)
-            self._write(result, Record(key, source, written.rows, size, self._run))
+            _write(self._record(result), msgspec.json.encode(record))
         finally:
             with contextlib.suppress(OSError):
                 os.unlink(aside)
 
-    def delete(self, result: str, source: str) -> bool:
-        """Deletes a result if it was made from the file `source`. Returns True if it was."""
-        record = self._read(result)
-        if record is None or record.source != source:
-            return False
+    def _reserve(self, result: str, record: Record) -> None:
+        """Refuses the result if a run with another source has taken its name meanwhile."""
+        path = self._record(result)
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        try:
+            with open(path, "xb") as file:
+                file.write(msgspec.json.encode(record))
+        except FileExistsError:
+            other = self._read(result)
+            if other and other.source != record.source and other != self._seen.get(result):
+                self._refuse(describe_clash(os.path.join(self.folder, result), other.source))
+
+    def delete(self, result: str) -> None:
         for path in (os.path.join(self.folder, result), self._record(result)):
-            with contextlib.suppress(OSError):
+            with contextlib.suppress(FileNotFoundError):  # Another task was first.
                 os.unlink(path)
-        return True
 
     def finish(self) -> None:
         """Deletes the claims of the run. Call it when all pieces are done."""
@@ -145,11 +185,6 @@ class Results:
                 return _RECORDS.decode(file.read())
         except (OSError, msgspec.DecodeError):
             return None
-
-    def _write(self, result: str, record: Record) -> None:
-        path = self._record(result)
-        os.makedirs(os.path.dirname(path), exist_ok=True)
-        _write(path, msgspec.json.encode(record))
 
     def _delete_old(self, before: float) -> None:
         """Deletes the claims and unfinished files of other runs without a change since `before`, in

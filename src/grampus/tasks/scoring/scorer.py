@@ -30,14 +30,12 @@ from grampus.tasks.scoring.parquet_table import (
     ParquetWriter,
 )
 from grampus.tasks.scoring.partitions import Partition
-from grampus.tasks.scoring.pieces import (
-    Piece,
-    numbered,
-)
+from grampus.tasks.scoring.pieces import Piece
 from grampus.tasks.scoring.prediction import predict_rows
 from grampus.tasks.scoring.renaming import result_names
 from grampus.tasks.scoring.results import Results, Writing
 from grampus.tasks.scoring.rows import Rows
+from grampus.tasks.scoring.sources import Sources
 from grampus.tasks.scoring.values import as_columns, as_input, empty_outputs, find_text, in_columns
 from grampus.tasks.wrong_input import WrongInput
 
@@ -72,15 +70,22 @@ class UnknownOutputs(TaskFailure):
 class Scorer:
     """Scores pieces with an open model."""
 
-    def __init__(self, action: Score, model: Model, has_files: bool, version: str = "") -> None:
+    def __init__(
+        self,
+        action: Score,
+        model: Model,
+        has_files: bool,
+        version: str = "",
+        is_guarded: bool = True,
+    ) -> None:
         """`has_files`: whether the rows contain files."""
         try:
             model.check_params(action.params)
         except WrongInput as error:
             raise TaskFailure(str(error)) from None
         model.params = action.params
-        self._action, self._model = action, model
-        self._reader = InputReader(model)
+        self._action, self._model, self._is_guarded = action, model, is_guarded
+        self._reader = InputReader(model, is_guarded)
         self._batch = _batch_rows(action, model, has_files)
         #: The columns that the model returns, without rows; {} if they are not known yet.
         self._no_outputs = as_columns(empty_outputs(model.signature), 0)
@@ -89,12 +94,12 @@ class Scorer:
         #: The number of marked rows in finished results, and the place and error of the first.
         self.bad_rows, self.first_bad = 0, ""
 
-    def score(self, piece: Piece, partition: Partition, key: str, results: Results) -> int:
+    def score(
+        self, piece: Piece, partition: Partition, key: str, results: Results, sources: Sources
+    ) -> int:
         """Writes the result of a piece, and returns its number of rows. Raises TaskFailure."""
-        path = piece.file.path
-        if piece.number == 0:
-            _delete_old_results(piece, results)
-        with results.writing(piece.result, key, path) as writing:
+        source, *members = (sources.name(each.path) for each in (piece.file, *piece.members))
+        with results.writing(piece.result, key, source, sources.stamp(piece), members) as writing:
             bad_rows, first_bad = self._write(piece, self._rows_of(piece, partition), writing)
             for file in piece.members or [piece.file]:
                 check_unchanged(file)
@@ -135,7 +140,9 @@ class Scorer:
             if isinstance(rows, FileRows):
                 inputs = [file_input(self._model)]
             else:
-                inputs = match_columns(self._model, rows.columns, self._action.columns)
+                inputs = match_columns(
+                    self._model, rows.columns, self._action.columns, self._is_guarded
+                )
                 unused = self._model.misplaced_columns.intersection(rows.columns)
                 for name in sorted(unused) if not piece.number else ():
                     notice(f"{path}: the model doesn't read the column {name!r}", "warning: ")
@@ -285,13 +292,3 @@ def _located(fault: RowFault, path: str, rows: int, read: Rows) -> TaskFailure:
     if fault.column:
         place += f", column {fault.column}"
     return TaskFailure(f"{place}: {fault.text}")
-
-
-def _delete_old_results(piece: Piece, results: Results) -> None:
-    """Deletes results that were written when the file had another number of pieces."""
-    source, result = piece.file.path, piece.file.result
-    if piece.total > 1:
-        results.delete(result, source)
-    number = piece.total if piece.total > 1 else 0
-    while results.delete(numbered(result, number), source):
-        number += 1

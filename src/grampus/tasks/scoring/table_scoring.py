@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import cache
 from pathlib import Path
 from typing import TypeVar
@@ -16,8 +16,9 @@ from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.gpus import idle_gpu_warning
 from grampus.tasks.models.opening import open_model
 from grampus.tasks.scoring.csv_format import divide_csv
+from grampus.tasks.scoring.earlier_results import presumed_records, review_results
 from grampus.tasks.scoring.files import DataFile, find_files, is_table
-from grampus.tasks.scoring.notices import notice
+from grampus.tasks.scoring.notices import Refuse, fail, notice
 from grampus.tasks.scoring.parquet_table import (
     divide_parquet,
 )
@@ -31,8 +32,9 @@ from grampus.tasks.scoring.pieces import (
     pieces_of_files,
 )
 from grampus.tasks.scoring.progress import Done, Start
-from grampus.tasks.scoring.results import Results
+from grampus.tasks.scoring.results import Record, Results
 from grampus.tasks.scoring.scorer import Scorer, UnknownOutputs
+from grampus.tasks.scoring.sources import Sources
 
 #: Part of the key of each result. Raise it when a correction changes the results of the same
 #: files, so that those are written again.
@@ -48,16 +50,20 @@ def score_tables(
     run: str,
     task: str,
     version: str = "",
+    copies: Mapping[str, str] | None = None,
+    is_guarded: bool = True,
 ) -> dict[str, int]:
     """Scores the pieces that this task is the first to claim in its run.
 
     `source` and `target` are those of `action` without templates. Returns the result of the task.
-    `version` is a name such as `delay@3`. Raises TaskFailure."""
+    `version` is a name such as `delay@3`. For `copies`, see `Sources`. Raises TaskFailure."""
     model = cache(lambda: open_model(Path(model_folder)))
-    files = find_files(source, target, notice, lambda: bool(model().upload_inputs))
+    refuse: Refuse = fail if is_guarded else notice
+    files = find_files(source, target, notice, lambda: bool(model().upload_inputs), refuse)
     are_tables = is_table(files[0].path)
     partitions = find_partitions(files) if are_tables else {}
-    results = Results(target, run, task, SystemClock().now())
+    results = Results(target, run, task, SystemClock().now(), refuse)
+    sources = Sources(source, copies or {})
     # Each task begins at another position, so that two tasks rarely try to claim the same piece.
     share = action.part / max(action.parts, 1)
     if are_tables:
@@ -66,6 +72,12 @@ def score_tables(
     else:
         pieces = pieces_of_files(files)
     _check_names(pieces)
+    records = presumed_records(results.folder, pieces[0], sources) | results.read_all()
+    review = review_results(results.folder, records, pieces, sources)
+    if review.refusal:
+        refuse(review.refusal)
+    for result in review.superseded:
+        results.delete(result)
     manifest = manifest_hash(Path(model_folder, "manifest.json").read_bytes())
     settings = (
         manifest,
@@ -73,13 +85,16 @@ def score_tables(
         action.keep,
         RESULTS_VERSION,
         sorted(action.params.items()),
-        # Results of earlier releases stay valid without these options.
-        *sorted(action.rename.items()),
-        *([action.on_error] if action.on_error != "fail" else []),
-        *([action.version_column, version] if action.version_column else []),
+        sorted(action.rename.items()),
+        action.on_error,
+        [action.version_column, version] if action.version_column else [],
     )
-    keys = {piece: piece.key(settings) for piece in pieces}
-    before = {piece for piece in pieces if _is_done(results, piece, keys[piece], run)}
+    keys = {piece: piece.key(sources.name(piece.file.path), settings) for piece in pieces}
+
+    def find(piece: Piece) -> Record | None:
+        return results.find(piece.result, keys[piece], lambda: sources.stamp(piece))
+
+    before = {piece for piece in pieces if (record := find(piece)) and record.run != run}
     print(Start(len(pieces), len(before)))
     scorer: Scorer | None = None
     rows = done = 0
@@ -88,12 +103,13 @@ def score_tables(
     for number, piece in enumerate(waiting):
         key = keys[piece]
         is_own = int(key, 16) % max(action.parts, 1) == action.part
-        if results.find(piece.result, key) or not results.claim(key, is_own):
+        if piece in before or find(piece) or not results.claim(key, is_own):
             continue
         if scorer is None:
-            scorer = Scorer(action, model(), not are_tables or bool(model().file_inputs), version)
+            has_files = not are_tables or bool(model().file_inputs)
+            scorer = Scorer(action, model(), has_files, version, is_guarded)
         try:
-            found = scorer.score(piece, partitions.get(piece.file, {}), key, results)
+            found = scorer.score(piece, partitions.get(piece.file, {}), key, results, sources)
         except TaskFailure as error:
             if isinstance(error, UnknownOutputs) and number < len(pieces):
                 waiting.append(piece)  # Rows of other files can show what the model returns.
@@ -111,7 +127,7 @@ def score_tables(
     if faults:
         more = "" if len(faults) == 1 else f" (and {len(faults) - 1} more: see the log)"
         raise TaskFailure(faults[0] + more)
-    if all(results.find(piece.result, key) for piece, key in keys.items()):
+    if all(map(find, pieces)):
         results.finish()
     counts = {"rows": rows, "files": done, "before": len(before)}
     if action.on_error == "mark":
@@ -139,12 +155,6 @@ def _divide(file: DataFile, results: Results) -> list[Extent]:
         return results.remember(f"extents-{name}", lambda: divide_csv(file), list[Extent])
     except TaskFailure:
         return [WHOLE]
-
-
-def _is_done(results: Results, piece: Piece, key: str, run: str) -> bool:
-    """Returns True if an earlier run has done the piece."""
-    record = results.find(piece.result, key)
-    return record is not None and record.run != run
 
 
 def _check_names(pieces: Sequence[Piece]) -> None:

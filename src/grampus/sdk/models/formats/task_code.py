@@ -7,15 +7,16 @@ this machine, whose copies may have been edited since.
 from __future__ import annotations
 
 import filecmp
+import glob
 import posixpath
 import sys
 import zipfile
 import zlib
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from fnmatch import fnmatchcase
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache, cached_property, partial
 from pathlib import Path, PurePosixPath
 
+from grampus.domain.path_patterns import is_matched
 from grampus.domain.task_setup import TaskSetup
 from grampus.errors import InvalidInput, Problem
 from grampus.sdk.loading.bundle import PROJECT_LIMIT
@@ -95,8 +96,7 @@ class TaskCode:
     def _included(self) -> list[str]:
         found = []
         for pattern in self._patterns:
-            parts = self._in_bundle(pattern).split("/")
-            paths = [path for path in self._files if _matches(path.split("/"), parts)]
+            paths = [path for path in self._files if is_matched(path, self._in_bundle(pattern))]
             if not paths:
                 why = f": {self.setup.obstacle}" if self.setup.obstacle else ""
                 text = f"matches none of the files that {self.setup.title} got or has kept{why}"
@@ -159,9 +159,8 @@ class TaskCode:
 
     def _below(self, path: str) -> list[str]:
         """Returns the file at `path`, or those in that folder."""
-        parts = path.split("/")
-        found = (each for each in self._files if f"{each}/".startswith(f"{path}/"))
-        return sorted(each for each in found if not _are_hidden(each.split("/")[len(parts) :]))
+        found = (each for each in self._files if each.startswith(path))
+        return sorted(each for each in found if is_matched(each, glob.escape(path)))
 
     def _source(self, path: str, folder: str) -> SourceFile:
         file = self._files[path]()
@@ -194,19 +193,6 @@ def bundle_files(archive: Path, folder: Path) -> LazyFiles:
 def _imports(files: Iterable[SourceFile]) -> list[str]:
     paths = (each.source for each in files if isinstance(each.source, Path))
     return sorted({name.partition(".")[0] for path in paths for name in imported_modules(path)})
-
-
-def _matches(path: Sequence[str], pattern: Sequence[str]) -> bool:
-    """Matches as `Path.glob` does. A folder that matches stands for its visible files."""
-    if not pattern:
-        return not _are_hidden(path)
-    if pattern[0] in ("**", "."):
-        return any(_matches(path[start:], pattern[1:]) for start in range(len(path)))
-    return bool(path) and fnmatchcase(path[0], pattern[0]) and _matches(path[1:], pattern[1:])
-
-
-def _are_hidden(parts: Collection[str]) -> bool:
-    return any(part.startswith(".") or part == "__pycache__" for part in parts)
 
 
 def _parent(path: str) -> str:
