@@ -312,6 +312,8 @@ def _prepare(
     if isinstance(action, Serve):
         threads = max(1, task.resources.cpu // 1000)
         own = {"GRAMPUS_BATCH": str(action.batch), "GRAMPUS_THREADS": str(threads)}
+        if invocation.is_guarded:  # A replica has no spec.
+            own["GRAMPUS_GUARDED"] = "true"
         if action.rows is not None:
             own["GRAMPUS_BATCH_ROWS"] = str(action.rows)
         if task.endpoint is not None and not task.endpoint.repeat:

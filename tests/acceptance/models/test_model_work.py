@@ -255,3 +255,19 @@ def test_versions_run_beside_the_projects_module_in_a_reused_process_and_locally
     script = ground.write("pricing.py", PRICING)
     subprocess.run([sys.executable, script], env=ground.env, check=True, timeout=60)
     assert Path("priced/prices.csv").read_text() == "x,predict\n10,20\n"
+
+
+def test_a_dataset_is_the_same_source_in_each_of_its_copies(ground: Ground, delay: str) -> None:
+    table, out = Path(ground.folder, "export"), Path(ground.folder, "of_dataset")
+    table.mkdir()
+    score = {"score": {"model": delay, "in": "rows", "out": str(out)}, "reads": {"export": "rows"}}
+    flow = ground.write("copies.yaml", json.dumps({"workflow": "copies", "tasks": {"s": score}}))
+    with ground.client() as client:
+        for name, rows, state in (("a", 1, "SUCCEEDED"), ("a", 2, "SUCCEEDED"), ("b", 3, "FAILED")):
+            (table / "a.csv").unlink(missing_ok=True)
+            (table / f"{name}.csv").write_text(f"a,b\n{rows},0\n")
+            client.datasets.put("export", table)
+            run = client.start(flow, wait=True)
+            assert run.state == state, run.reason
+    assert "export:a.csv, which is gone" in f"{run.reason} {run.failure}"
+    assert [each.read_text() for each in out.glob("*.csv")] == ["a,b,Y\n2,0,2\n"]

@@ -10,6 +10,8 @@ from pathlib import Path
 import httpx
 import pytest
 
+from grampus import Client
+from grampus.errors import InvalidInput
 from grampus.sdk.http.discovery import running_nodes
 from tests.support.processes.node import Ground, until
 
@@ -80,14 +82,12 @@ def submit(ground, folder, *words):
     return run
 
 
-def post(ground, path, **body):
+def register_as_the_console_does(ground, name, token=None, **from_run):
     (node,) = running_nodes(ground.folder / "state")
-    headers = {"Authorization": f"Bearer {node.token}"}
-    return httpx.post(node.url + path, json=body, headers=headers, trust_env=False, timeout=600)
-
-
-def register_as_the_console_does(ground, name, **from_run):
-    return post(ground, f"/api/v1/models/{name}/versions", from_run=from_run)
+    return httpx.post(
+        f"{node.url}/api/v1/models/{name}/versions", json={"from_run": from_run},
+        headers={"Authorization": f"Bearer {token or node.token}"}, trust_env=False, timeout=600,
+    )  # fmt: skip
 
 
 def test_a_version_has_the_files_of_its_job_and_not_those_here(ground, tmp_path):
@@ -152,3 +152,21 @@ def test_the_winner_of_a_sweep_with_other_libraries_answers_as_in_its_job(ground
             assert served["predict_proba"][:, 1].tolist() == pytest.approx(job["odds"], abs=1e-12)
             odds = [float(row["predict_proba_1"]) for row in scored]
             assert odds == pytest.approx(job["odds"], abs=1e-12)
+
+
+def test_a_viewer_does_not_get_the_code_of_a_job_through_a_model(ground, tmp_path):
+    """This is the last test, because it adds a user."""
+    (tmp_path / "train.py").write_text(QUICK)
+    (tmp_path / "prep.py").write_text("class Step: pass")
+    run = submit(ground, tmp_path, "--", "python", "train.py")
+    with ground.client() as client:
+        client.users.add("ann", "viewer", "*", login=False)
+        client.users.grant("ann", "author", "ann_*")
+        token = client.tokens.create("t", user="ann").token
+    refused = register_as_the_console_does(
+        ground, "ann_m", token, run=run, task="job", path="m.pkl"
+    )
+    assert "only the authors of its workflow may read its code" in refused.text
+    with Client(running_nodes(ground.folder / "state")[0].url, token=token) as client:
+        with pytest.raises(InvalidInput, match="only the authors of its workflow"):
+            client.models.add("ann_m", "m.pkl", from_run=run)

@@ -192,7 +192,7 @@ def test_what_spark_has_not_committed_is_left_out(score, capsys: pytest.CaptureF
     names = ["a.csv", "_SUCCESS", "_temporary/0/b.csv", ".staging/c.csv", "_d.csv", "e.csv.bak"]
     assert score(dict.fromkeys(names, "carrier,seats\nAA,2\n"))["rows"] == 1
     assert "in/_d.csv (names that begin with _ are" in capsys.readouterr().out
-    Path("in/e.csv.zip").unlink()
+    Path("in/e.csv.bak").unlink()
     for pattern, expected in {
         "in/*": ["a.csv"],
         "in/**": ["a.csv"],

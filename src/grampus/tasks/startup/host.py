@@ -146,7 +146,7 @@ class Host:
     def run_score(self, action: Score, scope: Mapping[str, Any]) -> Any:
         from grampus.tasks.kinds import score
 
-        return score.run(action, scope, self.spec.task)
+        return score.run(action, scope, self.spec)
 
     def run_shell(self, action: Shell, scope: Mapping[str, Any]) -> Any:
         """Replaces this process with the command."""
