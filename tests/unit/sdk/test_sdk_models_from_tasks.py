@@ -127,6 +127,8 @@ def test_unknown_versions_are_asked_for(add, model, setup):
 def test_what_a_pickle_records_is_enough_for_a_plain_estimator(add):
     model = pickled("sklearn", "numpy", "_loss")
     assert add(model, setup=job(pins=()))[0] == ("scikit-learn==1.6.1",)
+    with pytest.raises(InvalidInput, match="needs numpy, but"):
+        add(pickled("numpy", "prep"), {"prep.py": "import numpy"}, setup=job(pins=()))
 
 
 @pytest.mark.parametrize("requires", [None, ["pandas"]])

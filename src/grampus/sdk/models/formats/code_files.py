@@ -17,8 +17,6 @@ from grampus.sdk.loading.packages import ModuleLocation, imported_modules
 from grampus.sdk.loading.source_files import SourceFiles
 from grampus.sdk.models.model_files import SourceFile, display, list_model_files, source_file
 
-#: Packages that scikit-learn installs.
-_WITH_SKLEARN = frozenset({"joblib", "narwhals", "numpy", "scipy", "threadpoolctl"})
 #: Packages by module, for those that are known even if they are not installed here.
 _PACKAGES = {"sklearn": "scikit-learn", "skops": "skops"}
 
@@ -76,7 +74,7 @@ def find_requirements(
     # It reads the file lists of all installed packages, which can take seconds.
     packages = cache(packages_distributions)
     for module in modules:
-        if _is_standard(module) or ("scikit-learn" in known and module in _WITH_SKLEARN):
+        if _is_standard(module):
             continue
         name = _PACKAGES.get(module) or packages().get(module, [""])[0]
         if name in known:

@@ -12,6 +12,9 @@ from grampus.sdk.models.formats.code_files import find_requirements
 from grampus.sdk.models.formats.model_packages import unlisted_modules, with_pins
 from grampus.sdk.models.formats.pickle_file import PickleFacts
 
+#: scikit-learn works with any version of these that it installs. The user's code may not.
+_WITH_SKLEARN = frozenset({"joblib", "narwhals", "numpy", "scipy", "threadpoolctl"})
+
 
 class PickleNeeds(NamedTuple):
     facts: PickleFacts
@@ -36,8 +39,9 @@ def choose_packages(needs: PickleNeeds, task: TaskSetup | None) -> tuple[tuple[s
         return pinned, _not_recorded(task, lacking) if lacking else ""
     if needs.written:
         return needs.written, ""
-    direct, missing = find_requirements(needs.modules, known)
-    indirect, optional = find_requirements({*needs.indirect} - {*needs.modules}, known)
+    named = {*needs.modules} - (_WITH_SKLEARN if needs.facts.sklearn else set())
+    direct, missing = find_requirements(sorted(named), known)
+    indirect, optional = find_requirements({*needs.indirect} - named, known)
     requires = canonical_lines({*direct, *indirect})
     missing = [name for name in missing if not name.startswith("_")]
     from_here = [line.partition("==")[0] for line in requires if line not in recorded]
