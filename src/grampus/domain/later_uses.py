@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any, NamedTuple
 
@@ -14,6 +14,8 @@ from grampus.domain.templates.template import is_template, references, sole_refe
 from grampus.domain.values.later_use import (
     CALLER,
     EACH,
+    EARLIER,
+    LATER,
     LENGTH,
     OTHER_ELEMENT,
     LaterUse,
@@ -39,6 +41,8 @@ class _Use(NamedTuple):
     source: Steps
     is_certain: bool
     when: str | None
+    #: For one that isn't certain: the task's name, or "" for the workflow's result.
+    reader: str | None = None
 
 
 def find_later_uses(workflow: Workflow, by_caller: Iterable[LaterUse] = ()) -> dict[str, bytes]:
@@ -55,30 +59,41 @@ def find_later_uses(workflow: Workflow, by_caller: Iterable[LaterUse] = ()) -> d
         later[source[:2]][_Use(source, True, None)] = "the workflow's result"
     for task, reads in reversed([(task, reader.reads_of(task)) for task in workflow.tasks]):
         if not _is_added(task):
-            uses = [use for read in reads for use in _uses_of(read, task, later[read.source[:2]])]
+            known = workflow.later_uses.get(task.name, ())
+            orders = {x.user: x.path[0] for x in known if x.path in ((EARLIER,), (LATER,))}
+            known = tuple(x for x in known if x.path not in ((EARLIER,), (LATER,)))
+            uses = [x for r in reads for x in _uses_of(r, task, later[r.source[:2]], orders)]
             if isinstance(task.action, Shell):
                 uses = [use for r in reads for use in _uses_of_files(r, task, later[r.source[:2]])]
-            known = workflow.later_uses.get(task.name, ())
             if encoded := encode_uses([*known, *_shared_by_elements(task), *uses]):
                 found[task.name] = encoded
         elif task.name != workflow.returns:
             continue  # Its reads count for the task that needs its value.
         user = "the workflow's result" if _is_added(task) else f"`{task.name}`"
         for source, target in reads:
-            if len(known := later[source[:2]]) < _MAX_USES:
-                known[_Use(source, target is not None, task.when)] = user
+            is_whole = target is not None and len(source) <= 3
+            name = None if is_whole else "" if _is_added(task) else task.name
+            if len(of_source := later[source[:2]]) < _MAX_USES:
+                of_source[_Use(source, target is not None, task.when, name)] = user
     return found
 
 
-def _uses_of(read: _Read, task: Task, later: dict[_Use, str]) -> Iterator[LaterUse]:
+def _uses_of(
+    read: _Read, task: Task, later: dict[_Use, str], orders: Mapping[str, object]
+) -> Iterator[LaterUse]:
+    """`orders` has `EARLIER` or `LATER` for the readers whose order is known."""
     if not read.target or task.cleanup:  # A cleanup runs last, wherever it is declared.
         return
     for use, user in later.items():
         may_be_other_branch = task.when and use.when and task.when != use.when
         if overlap(read.source, use.source) and not may_be_other_branch:
             part = use.source[len(read.source) :]
-            # A graph doesn't record whether `n = len(rows)` came before the change or after it.
-            yield LaterUse(read.target, part, user, use.is_certain and part in ((), (EACH,)))
+            order = None if use.reader is None else orders.get(use.reader)
+            if order != EARLIER:
+                is_certain = order == LATER or (use.is_certain and part in ((), (EACH,)))
+                yield LaterUse(read.target, part, user, is_certain)
+            elif use.is_certain:  # Replacing the part is harmless, but changing it isn't.
+                yield LaterUse((*read.target, *part), (), user)
 
 
 def _uses_of_files(read: _Read, task: Task, later: dict[_Use, str]) -> Iterator[LaterUse]:
@@ -87,7 +102,7 @@ def _uses_of_files(read: _Read, task: Task, later: dict[_Use, str]) -> Iterator[
         return
     is_item = EACH in read.source
     target = (ITEM, *read.source[read.source.index(EACH) + 1 :]) if is_item else read.source
-    yield from _uses_of(_Read(read.source, target), task, later)
+    yield from _uses_of(_Read(read.source, target), task, later, {})
 
 
 def _shared_by_elements(task: Task) -> Iterator[LaterUse]:

@@ -467,7 +467,7 @@ def _add(
     kwargs: Mapping[str, object],
 ) -> object:
     """Adds a call of `function` to the graph, and returns the reference to its output."""
-    from grampus.sdk.tracing.recorder import encode_arguments
+    from grampus.sdk.tracing.recorder import changeable_results, encode_arguments
 
     given = dict(options)
     base, name = given.pop("base", None), given.pop("name", None)
@@ -481,6 +481,7 @@ def _add(
         uses = trace.later_uses[node] = trace.shared_state.on_call(function, given)
         trace.shared_state.on_constants(function, arguments, uses)
     values, computed = encode_arguments(trace, trace.added, node, function, arguments, given)
+    trace.read_order.on_call(node, changeable_results(function, arguments))
     if len(values) > 1 and not _takes_kwargs(function):
         values = dict(sorted(values.items()))
     if "<" in (call := call_of(function)):

@@ -291,6 +291,8 @@ class WorkflowFunction(HasTarget):
                     if trace.failed_call is not None:
                         trace.reader.add(trace.failed_call)
         trace.shared_state.close()
+        for task, mark in trace.read_order.marks():
+            trace.later_uses.setdefault(task, []).append(mark)
         trace.added.finish()
         return returns
 

@@ -41,7 +41,7 @@ from grampus.domain.schedules.window import Window, own_window, passed_window
 from grampus.domain.templates.references import FILES_INPUT
 from grampus.domain.templates.template import render
 from grampus.domain.tracking.metric_lines import Point
-from grampus.domain.values.later_use import DIFFERS, decode_uses, uses_for_call
+from grampus.domain.values.later_use import DIFFERS, EARLIER, decode_uses, uses_for_call
 from grampus.domain.worker_task import for_worker
 from grampus.domain.workflow import (
     Approve,
@@ -83,6 +83,7 @@ from grampus.tasks import runner
 from grampus.tasks.changes.checks import Checks
 from grampus.tasks.failure import NotYet, TaskFailure, class_names, one_line, raised_by_user
 from grampus.tasks.kinds.python import awaited
+from grampus.tasks.results.own_copy import own_copy
 from grampus.tasks.secret_values import SecretValues
 from grampus.tasks.spec import Spec
 from grampus.tasks.startup.default_logging import DEFAULT_LOGGING
@@ -381,7 +382,10 @@ class _Worker:
         used, outputs = references_of(for_worker(task)), self.decisions.outputs_for(task)
         files = {name + FILES_INPUT: self.tracking.files_of(name) for name in used.folders}
         passed = self.decisions.passed_for(used)
-        return {name: outputs[name] for name in used.outputs if name in outputs} | files | passed
+        inputs = {name: outputs[name] for name in used.outputs if name in outputs}
+        if any(use.path == (EARLIER,) for use in self.workflow.later_uses.get(task.name, ())):
+            inputs = own_copy(inputs)  # A later task still has to take its part of the original.
+        return inputs | files | passed
 
     def _function(
         self, task: Task, item: Mapping[str, Any], checks: Checks

@@ -123,6 +123,18 @@ def set_level(n):
 def set_variable(text): os.environ["LOST_CHANGE"] = text
 class Settings:
     rate, other = 1, 1
+class Lazy:
+    def __init__(self): self._data = None
+    def load(self): self._data = {"n": 1}
+    def get(self):
+        if self._data is None: self.load()
+        return self._data["n"]
+    def peek(self): return self._data
+LAZY = Lazy()
+@task
+def lazy(): return LAZY.get()
+@task
+def peek(): return LAZY.peek()
 @task
 def set_rate(n): Settings.rate = n
 @task
@@ -235,6 +247,16 @@ BOTH = {
     "random.seed(1); draw_freely(1)": "seeds `random`",
     "rows = []; maybe_fill(rows, True); show(rows)": ROWS,
     "rows = []; maybe_fill(rows, False); show(rows)": "",
+    "rows = load(); filled(rows); show(len(rows))": ROWS,
+    "rows = load(); new = filled(rows); return len(rows) - len(new)": ROWS,
+    "rows = load(); filled(rows); show(rows[-1])": ROWS,
+    "rows = load(); n = len(rows); add(1, rows); show(f'{n} rows')": "",
+    "p = parts(); a = p['a']; set_a(p); show(a)": "",
+    "rows = load(); first = rows[0]; fill(rows); show(first)": ROWS,
+    "a, b = pair(); n = len(a); add(1, a); show(n, len(b))": "",
+    "LAZY.get(); lazy()": "",
+    "LAZY.load(); peek()": SHARED,
+    "g = grid(); bump(g); show(len(g), g.shape)": "",
     "hides(write('a'))": "a received path is absolute",
     "g = grid(); bump(g[0]); show(g)": "copy of `array`",
     "g = grid(); a, b = g[0], g[1]; bump(a); show(b); show(len(g))": "",

@@ -19,6 +19,8 @@ MAX_ENCODED_BYTES = 2_000
 WATCHED_FILES = "used-later.json"
 #: Begins the path of a use that isn't about an argument. A module and a global's name follow.
 GLOBAL = "[global]"
+#: Paths that only say whether the task in `user` took parts of a value before the call, or after.
+EARLIER, LATER = "[earlier]", "[later]"
 #: Begins the reason of a task that has failed one of these checks. No `except` may handle that.
 DIFFERS = "the result would differ from plain Python: "
 OTHER_ELEMENT, CALLER = "another element of the map", "the caller of the workflow"

@@ -58,7 +58,22 @@ def record(trace: Recording, name: str, *operands: object) -> Reference:
     for array in filter(is_array, values_in(operands)) if used else ():
         if not can_be_rebuilt(array):
             trace.add_problem(None, describe_array("this expression", array))
-    return Computed(trace, expression_of(used[0]) if used else "a constant", tree, trace.place())
+    result = Computed(trace, expression_of(used[0]) if used else "a constant", tree, trace.place())
+    trace.on_taken(result, used)
+    return result
+
+
+def changeable_results(
+    function: Callable[..., Any], arguments: Mapping[str, object]
+) -> list[Reference]:
+    """Returns the arguments that come from other tasks, unless they are declared as scalars."""
+    return [
+        value
+        for name, value in arguments.items()
+        if isinstance(value, Reference)
+        and value._root.startswith("tasks.")
+        and hint_of(function, name) not in (str, int, float, bool)
+    ]
 
 
 def located(trace: Recording, value: object, field: str) -> Tree:

@@ -68,7 +68,7 @@ def _reflected(name: str) -> Callable[..., Any]:
 class Reference:
     """A value of a future run, or a part of it. Every operation of Python on it is defined here."""
 
-    __slots__ = ("_hint", "_owner", "_path", "_root", "_tree")
+    __slots__ = ("_given_to", "_hint", "_owner", "_path", "_root", "_taken_from", "_tree")
 
     def __init__(self, owner: object, root: str, path: tuple[str | int, ...] = ()) -> None:
         """`owner`: the trace. `root`: `params.NAME` or `tasks.NAME.output`. `path`: names and
@@ -80,6 +80,10 @@ class Reference:
         self._hint: Any = Any
         #: The same value as an expression, if that isn't just the template; [] if it has none.
         self._tree: Tree | None = None
+        #: For `ReadOrder`: the calls that got it, and those lists of its sources, each with the
+        #: number of calls until it was taken. Holding the sources would mislead the check of `+=`.
+        self._given_to: list[tuple[int, str]] = []
+        self._taken_from: tuple[tuple[list[tuple[int, str]], int], ...] = ()
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):
@@ -102,6 +106,7 @@ class Reference:
             part._hint = inner[-1]
         elif kind is tuple and inner and isinstance(step, int):
             part._hint = inner[0] if inner[-1] is ... else inner[step]
+        trace_of(self).on_taken(part, [self])
         return part
 
     def __setitem__(self, *_: object) -> None:

@@ -112,9 +112,11 @@ class Trace:
     def __init__(self, folder: Path, hooks: ModuleType, effects: GraphEffects) -> None:
         """`folder` is that of the file that declares the workflow. Rewritten code calls `hooks`."""
         # Tasks import this module, too, and shouldn't pay for what only tracing needs.
+        from grampus.sdk.changes.read_order import ReadOrder
         from grampus.sdk.tracing.added_tasks import AddedTasks
         from grampus.sdk.tracing.rewriting.observer import Observer
 
+        self.read_order = ReadOrder()
         self.observer = Observer(hooks, folder)
         self.effects = effects
         self.added = AddedTasks(self)
@@ -214,6 +216,10 @@ class Trace:
                 text = f"`{keyword}` has no effect on this expression, which is computed in the run"
                 self.refuse(f"{text}. Move both into a task")
         return record(self, operation, *operands)
+
+    def on_taken(self, value: Reference, sources: Iterable[Reference]) -> None:
+        """Notes that `value` is a part of `sources`, or is computed from them."""
+        self.read_order.on_taken(value, sources)
 
     def tree_for(self, name: str, *operands: object) -> list[Any]:
         """Returns the expression for an operation, without recording it. Raises ValueError."""
@@ -463,6 +469,7 @@ class Trace:
         return self.added.compute(located(self, value, field), field)
 
     def check_owner(self, value: Reference, field: str) -> None:
+        self.read_order.on_used(value, field.split(".")[1] if field.startswith("tasks.") else "")
         if owner_of(value) is not self:
             self.add_problem(
                 field,

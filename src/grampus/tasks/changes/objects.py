@@ -30,6 +30,7 @@ _RECORDS = ("SimpleNamespace", "Namespace", "UserDict", "UserList", "ChainMap")
 _DECLARED_FIELDS = ("__dataclass_fields__", "__pydantic_fields__", "__attrs_attrs__")
 #: Immutable classes of modules that aren't imported here.
 _PRINTED = ("UUID", "Timestamp", "Timedelta", "bool", "datetime64")
+_SIZED = {("pandas", "NDFrame"), ("numpy", "ndarray")}
 _GENERATORS = {("numpy", "Generator"), ("numpy", "RandomState"), ("torch", "Generator")}
 
 
@@ -152,7 +153,7 @@ def part_at(value: Any, step: str | int) -> Any:
     """Returns a part, or MISSING. Raises LookupError if only the value's own code could tell."""
     kind: Any = type(value)
     if step == LENGTH:
-        if issubclass(kind, dict | list | tuple | set) or ("pandas", "NDFrame") in lineage(kind):
+        if issubclass(kind, dict | list | tuple | set) or not _SIZED.isdisjoint(lineage(kind)):
             return len(value)
     elif step == EACH:
         pass
@@ -166,10 +167,14 @@ def part_at(value: Any, step: str | int) -> Any:
         return value[step]
     elif ("pandas", "DataFrame") in lineage(kind) and step in ("shape", "columns", "empty"):
         return getattr(value, str(step))
+    elif step in ("shape", "size", "dtype") and ("numpy", "ndarray") in lineage(kind):
+        return str(value.dtype) if step == "dtype" else getattr(value, str(step))
     elif issubclass(kind, PurePath) and step in ("name", "stem", "suffix", "parts"):
         return getattr(value, str(step))
     elif is_record(kind):
         return attributes_of(value)[str(step)]
+    elif hasattr(kind, "get_params") and not hasattr(kind, str(step)) and kind.__dictoffset__:
+        return vars(value).get(step, MISSING)  # Such as an estimator's `max_depth`.
     raise LookupError(step)
 
 
