@@ -36,6 +36,9 @@ def add(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     """Returns a function that prepares a model, and returns its packages and its other files."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
+    # Reading the real ones takes most of a second.
+    installed = {"pandas": ["pandas"], "cv2": ["opencv-python"]}
+    monkeypatch.setattr("importlib.metadata.packages_distributions", lambda: installed)
     for name in ("prep.py", "words.txt"):
         Path(name).write_text("edited = True")
 
@@ -142,9 +145,10 @@ def test_a_module_that_the_task_did_not_get_is_refused(add, requires):
 
 
 def test_a_package_may_have_another_name_than_its_module(add):
-    names = ("imbalanced-learn", "umap-learn", "pyyaml", "feature-engine")
+    names = ("imbalanced-learn", "umap-learn", "pyyaml", "feature-engine", "opencv-python")
     setup = job(pins=[PINS | dict.fromkeys(names, ("1", ""))])
-    assert "umap-learn==1" in add(pickled("imblearn", "umap", "feature_engine"), setup=setup)[0]
+    model = pickled("imblearn", "umap", "yaml", "feature_engine", "cv2")
+    assert "umap-learn==1" in add(model, setup=setup)[0]
 
 
 def test_indexes_and_commits_stay_as_the_task_had_them():
