@@ -65,7 +65,8 @@ def call_until(ended, ports, token):
     with httpx.Client(headers=token, trust_env=False, timeout=60) as http:
         for n in count():
             url, size = f"http://127.0.0.1:{ports[n % 3] + 2}/services/price/invocations", n % 10
-            response = http.post(url, json={"inputs": {"size": [float(size)]}})
+            # Gateways keep no request with a query, so the steps have to find the last faults.
+            response = http.post(f"{url}?from=test", json={"inputs": {"size": [float(size)]}})
             if not response.is_success or response.json()["predictions"] != [size * 2]:
                 wrong.append((time.strftime("%X"), response.status_code, response.text))
             if ended.wait(0.03):

@@ -107,3 +107,15 @@ def test_the_released_version_does_not_know_it():
 def test_gateways_keep_only_requests_that_may_be_replayed(settings):
     views = list_endpoints(Book(**settings).queries)
     assert {each.is_replayed for each in views} == {not settings}
+
+
+@pytest.mark.parametrize(("version", "is_rejected"), [(0, True), (OLDEST_APPLIED, False)])
+def test_a_model_that_does_not_load_is_rejected(version, is_rejected):
+    book = Book(version=version)
+    book.is_broken = lambda run: book.model_of(run) == 2
+    book.set(2)
+    for _ in range(3):
+        book.settle()
+        book.end(next(key for key, run in book.live.items() if book.is_broken(run)))
+        book.at += 60_000
+    assert ("rollout web finish" in book.service().rejected, book.served()) == (is_rejected, {1})

@@ -10,7 +10,9 @@ import hashlib
 
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState
+from grampus.domain.service import finish_command
 from grampus.ids import run_id
+from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.endpoints import STEADY_MS, withdraw_key
 from grampus.ledger.runs.apply.rows.run_rows import read_run
@@ -97,8 +99,14 @@ def _reconcile(tx: RunTransaction, at: int, name: str) -> bool:
     replicas = set_aside(tx, at, name, wanted, replicas, scaling is not None)
     if not wanted and scaling is None:
         forget_errors(tx, name)
-    if step and (crashing := find_crashing(target, replicas, tx.long_starts)):
+    is_tried = step or _is_model_in_preflight(tx, name, version)
+    if is_tried and (crashing := find_crashing(target, replicas, tx.long_starts)):
         why = tx.db.value("SELECT reason FROM task_run WHERE run = ? AND idx = 0", (crashing.run,))
+        if not step:
+            why += (
+                f". To try it again, run `grampus service rollout {name} retry`. To serve it"
+                f" unchecked once it loads, run {finish_command(name)}"
+            )
         reject(tx, at, name, why)
         return False
     target = target._replace(failing=is_failing(target, replicas))
@@ -128,6 +136,11 @@ def _reconcile(tx: RunTransaction, at: int, name: str) -> bool:
     for start in plan.starts:
         _start_replica(tx, at, name, start)
     return is_updated and bool(follows)
+
+
+def _is_model_in_preflight(tx: RunTransaction, name: str, version: int) -> bool:
+    has_model = tx.graph(name, version).workflow.tasks[0].served is not None
+    return tx.version >= GUARD_VERSION and has_model and is_in_preflight(tx, name)
 
 
 def _read_replicas(tx: RunTransaction, at: int, name: str) -> list[Replica]:
