@@ -7,7 +7,11 @@ from types import ModuleType
 import numpy as np
 import pytest
 
+from grampus.domain.definition.retry_rule import Failure, covers
+from grampus.domain.values.later_use import LaterUse, encode_uses
+from grampus.domain.workflow import Retry
 from grampus.errors import InvalidInput, UsageError
+from grampus.tasks.changes.checks import Checks
 from grampus.tasks.failure import TaskFailure
 from tests.support.differential.lost_changes import (
     BOTH,
@@ -134,3 +138,17 @@ def test_a_received_path_is_no_name_for_an_upload(refusals_of, body, is_refused)
     text = f"@task\ndef upload(path, other): {body}\n"
     found = refusals_of(text + declare("flow", "upload(write('a'), Path('b'))", False))
     check(found, "a received path is absolute" * is_refused)
+
+
+def test_a_version_from_before_the_upgrade_only_gets_a_warning():
+    def call(is_guarded):
+        checks = Checks(
+            encode_uses([LaterUse(("rows",), (), "`b`")]), found.append, False, is_guarded
+        )
+        return checks.call(lambda rows: rows.pop(), ([1],), {}, lambda result: result)
+
+    found = []
+    assert (call(False), len(found)) == (1, 1)
+    with pytest.raises(TaskFailure) as raised:
+        call(True)
+    assert not covers(Retry(max=3), Failure(1, raised.value.names))

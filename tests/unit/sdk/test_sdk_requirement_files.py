@@ -143,17 +143,18 @@ def test_conda_versions_keep_their_meaning(spec: str, expected: str) -> None:
 
 
 def test_what_conda_means_differently_gets_a_note() -> None:
-    files = conda("python=3.9", "pytorch=2=cpu_0", "pip: [-r r.txt]", head="variables: {A: b}\n")
+    files = conda("python=3.9", "pytorch=2=cpu_0", "pip: [-r r.txt]")
     found = loaded("conda.yaml", files | {"r.txt": "six"})
     assert found.workflow.tasks[0].requires == ("six", "torch==2")
     said = " ".join(map(str, found.notes))
-    for text in ("python=3.9 is left out", "installed as torch", "cpu_0", "`variables`"):
+    for text in ("python=3.9 is left out", "installed as torch", "cpu_0"):
         assert text in said
 
 
 @pytest.mark.parametrize(
     ("files", "error"),
     [
+        (conda("numpy", head="variables: {A: b}\n"), "`variables` would not be set"),
         (conda("cudatoolkit=11.8"), "is not a Python package"),
         (conda("numpy=1.25|1.26"), "a version that pip cannot express"),
         (conda("ours::tool"), "the channel ours is not used"),

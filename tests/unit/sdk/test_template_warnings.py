@@ -8,6 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from grampus import task, template, workflow
+from grampus.domain.schedules.event_schedule import decide_start
+from grampus.domain.workflow import Param, Schedule
 from grampus.errors import InvalidInput, UsageError
 from grampus.sdk.loading.load import load
 
@@ -150,3 +152,13 @@ def test_a_dynamic_workflow_that_was_published_earlier_still_gets_the_braces(mon
     monkeypatch.setattr(dynamic, "trace", lambda: stored)
     with pytest.warns(UserWarning, match="keeps its braces"):
         assert TEXT in str(dynamic.local(case="argument").outputs)
+
+
+def test_an_event_with_a_bad_number_only_starts_a_version_from_before_the_upgrade():
+    schedule = Schedule(event="t", params={"n": "{{ event | int }}"})
+    new, earlier = (
+        decide_start(schedule, (Param("n", "int"),), "1,234", 0, is_guarded=is_guarded)
+        for is_guarded in (True, False)
+    )
+    assert "isn't a number" in new.reason
+    assert (earlier.params, len(earlier.warnings)) == ({"n": 0}, 1)

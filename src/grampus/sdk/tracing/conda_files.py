@@ -78,7 +78,7 @@ def read_conda(text: str, note: Callable[[str], None]) -> tuple[list[str], list[
     channels = _texts(document.get("channels")) if translation.lines else []
     problems += [f"the channel {problem}" for problem in map(_private_channel, channels) if problem]
     if document.get("variables"):
-        note("`variables` are not set: put them in `env` of the workflow")
+        problems.append("its `variables` would not be set: move them to `env` of the tasks")
     if unknown := ", ".join(dict.fromkeys(translation.unknown)):
         problems.append(
             "workers install from PyPI or your index, not from conda, and these names may mean"
