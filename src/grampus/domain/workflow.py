@@ -21,7 +21,6 @@ from msgspec import Meta, Struct, field, structs
 from msgspec.structs import replace
 
 from grampus.domain.scalars.duration import UNITS
-from grampus.domain.values.later_use import LaterUse
 
 ParamType = Literal[
     "str", "int", "float", "bool", "date", "list", "json", "datetime", "decimal", "dict",
@@ -759,6 +758,21 @@ class AutoRepair(Struct, frozen=True, forbid_unknown_fields=True):
     #: How old a tick may be, in ms.
     within: Annotated[int, Meta(ge=1, le=ANY_AGE)] = 30 * 86_400_000
     max_parallel: Annotated[int, Meta(ge=1, le=100)] = 1
+
+
+class LaterUse(Struct, frozen=True, array_like=True):
+    """Something that a task must not change, because other code uses it (`values.later_use`)."""
+
+    #: The name of an argument, followed by the steps to the shared object.
+    path: tuple[str | int, ...]
+    #: The steps from that object to what is used.
+    part: tuple[str | int, ...]
+    #: Who uses it, as the subject of a sentence. For a global, this is the whole message.
+    user: str
+    #: False if the use may be correct, provided that the task returns the changed object.
+    is_certain: bool = True
+    #: True if the check reads less of a large value, because there are many calls.
+    is_brief: bool = False
 
 
 class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

@@ -9,6 +9,7 @@ from unittest.mock import MagicMock
 import pytest
 
 import grampus
+from grampus.domain.values.later_use import is_global
 from grampus.sdk.flow import WorkflowFunction
 from grampus.sdk.loading.load import load
 from tests.support.differential.running import imported
@@ -62,7 +63,7 @@ def test_an_example_is_not_refused(name, tmp_path, monkeypatch):
     for traced in (each.trace() for each in flows):
         assert traced.workflow.tasks
         assert not [each for each in traced.problems if re.search(REFUSALS, each.message)]
-        assert not [x for each in traced.workflow.later_uses.values() for x in each if x.is_global]
+        assert not [x for each in traced.workflow.later_uses.values() for x in each if is_global(x)]
 
 
 PIPELINE = """

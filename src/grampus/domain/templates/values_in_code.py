@@ -139,7 +139,7 @@ def _in_other_language(code: Code) -> Iterator[Use]:
         elif at in quotes and is_sql and not set(value) & {quotes[at], "\\"}:
             verdict = "data"
         elif at in quotes:
-            is_plain = _WORDS.fullmatch(value) or _is_plain_string(code, value, quotes[at])
+            is_plain = bool(_WORDS.fullmatch(value)) or _is_plain_string(code, value, quotes[at])
             verdict = "data" if is_plain else _doubt_if(quotes[at] not in value)
         elif _NUMBERS.fullmatch(value) or value in _CONSTANTS or _is_json(value):
             verdict = "data"

@@ -6,7 +6,8 @@ from collections.abc import Iterable
 from functools import lru_cache
 
 import msgspec
-from msgspec import Struct
+
+from grampus.domain.workflow import LaterUse as LaterUse
 
 #: Keys, positions and attribute names that lead into a value.
 Steps = tuple[str | int, ...]
@@ -26,21 +27,8 @@ DIFFERS = "the result would differ from plain Python: "
 OTHER_ELEMENT, CALLER = "another element of the map", "the caller of the workflow"
 
 
-class LaterUse(Struct, frozen=True, array_like=True):
-    #: The name of an argument, followed by the steps to the shared object.
-    path: Steps
-    #: The steps from that object to what is used.
-    part: Steps
-    #: Who uses it, as the subject of a sentence. For a global, this is the whole message.
-    user: str
-    #: False if the use may be correct, provided that the task returns the changed object.
-    is_certain: bool = True
-    #: True if the check reads less of a large value, because there are many calls.
-    is_brief: bool = False
-
-    @property
-    def is_global(self) -> bool:
-        return self.path[:1] == (GLOBAL,)
+def is_global(use: LaterUse) -> bool:
+    return use.path[:1] == (GLOBAL,)
 
 
 def encode_uses(uses: Iterable[LaterUse]) -> bytes:

@@ -22,8 +22,6 @@ from grampus.domain.values.later_use import (
 )
 from grampus.sdk.changes.live_arguments import Held, held_by_frames, uses_of
 from grampus.sdk.changes.shared_state import SharedState
-from grampus.sdk.dynamic.current import Given, current_caller
-from grampus.sdk.tracing.target import Target
 from grampus.tasks.changes.arguments import by_name, watch
 from grampus.tasks.changes.checks import OncePerTopic
 from grampus.tasks.changes.objects import SCALARS, best_effort
@@ -47,6 +45,7 @@ class DynamicChecks:
         self._function, self._is_guarded = function, is_guarded
         self._state = SharedState(function, root, self.refuse, is_dynamic=True)
         self._by_caller, self._warn_once = decode_uses(by_caller), OncePerTopic(warn)
+        self._stop: Callable[[str], object] | None = None
         self._held: list[Held] = []
         self._calls = Counter[object]()
         self._seconds_left = _SECONDS
@@ -55,13 +54,14 @@ class DynamicChecks:
         self._warn_once(text, text)
 
     def refuse(self, text: str, topic: object = None) -> None:
-        if self._is_guarded and (caller := current_caller()) is not None:
-            caller.refuse(DIFFERS + text)
+        if self._is_guarded and self._stop is not None:
+            self._stop(DIFFERS + text)
         self._warn_once(text, topic or text)
 
     @contextmanager
-    def watching(self, params: Mapping[str, Any]) -> Iterator[None]:
-        """Checks the block that calls the function."""
+    def watching(self, params: Mapping[str, Any], stop: Callable[[str], object]) -> Iterator[None]:
+        """Checks the block that calls the function. `stop` fails the run."""
+        self._stop = stop
         uses = [LaterUse(use.path, use.part, CALLER) for use in self._by_caller if use.is_certain]
         self._held = [Held(params, u.path + u.part, CALLER, u.is_certain) for u in self._by_caller]
         watched = watch(uses, params, self._function)
@@ -78,12 +78,18 @@ class DynamicChecks:
         check_folders(results[:THOROUGH_CALLS], self.refuse)
 
     def later_uses(
-        self, target: Target, given: Given, line: str, next_given: object = None
+        self,
+        function: Callable[..., Any],
+        options: Mapping[str, Any],
+        given: tuple[Sequence[Any], Mapping[str, Any]],
+        line: str,
+        next_given: object,
+        is_workflow: bool,
     ) -> bytes:
         """Returns `NewCall.later_uses`. In a `map`, the next element gets `next_given`."""
-        function, (args, kwargs) = target.function, given
-        options = {**target.options, "map": None} if next_given else target.options
-        shared = self._state.on_call(function, options, line, is_workflow=bool(target.workflow))
+        args, kwargs = given
+        options = {**options, "map": None} if next_given else options
+        shared = self._state.on_call(function, options, line, is_workflow=is_workflow)
         if SCALARS.issuperset(map(type, (*args, *kwargs.values()))):
             return encode_uses(shared) if shared else b""
         number = self._calls[function, line]

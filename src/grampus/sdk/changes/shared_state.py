@@ -24,7 +24,6 @@ from grampus.sdk.changes.library_settings import lacks_setting, settings_of, use
 from grampus.sdk.changes.live_arguments import held_by_frames
 from grampus.sdk.changes.snapshot import Snapshot
 from grampus.sdk.changes.source import function_tree, known_steps, path_of, writes_in
-from grampus.sdk.tracing.target import HasTarget
 from grampus.tasks.changes.arguments import SEED_ADVICE
 from grampus.tasks.changes.checks import OncePerTopic
 from grampus.tasks.changes.objects import SCALARS, best_effort, is_record, walk
@@ -193,7 +192,7 @@ class SharedState:
         live += [vars(x.value).get(x.steps[0]) for x in held if _is_module(x.value) and x.steps]
         readers = [(x, _WORKFLOW) for x in _inputs_of(self._own) if _is_reached(x, live)]
         for value in live if self._is_dynamic else ():
-            if isinstance(value, HasTarget) or type(value) is FunctionType:
+            if type(value).__name__ in ("TaskFunction", "WorkflowFunction", "function"):
                 later = self._task(unwrapped(value))
                 readers += [(variable, later.name) for variable in later.inputs]
         for variable, reader in readers:

@@ -233,7 +233,9 @@ class Caller:
                     " workflow. To fill it in, make it the default of one of the workflow's params,"
                     " and pass that param"
                 )
-        return self._checks.later_uses(target, given, line, next_given)
+        return self._checks.later_uses(
+            target.function, target.options, given, line, next_given, bool(target.workflow)
+        )
 
     def _add(self, target: Target, given: Given, line: str, uses: bytes = b"") -> Pending:
         self._check_thread()

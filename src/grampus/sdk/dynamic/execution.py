@@ -65,7 +65,10 @@ def _run(
     caller = Caller(driver, names, checks, data_rules)
     try:
         arguments = to_arguments(function, copy.deepcopy(params))
-        with calling_through(caller), checks.watching(arguments) if checks else nullcontext():
+        with (
+            calling_through(caller),
+            checks.watching(arguments, caller.refuse) if checks else nullcontext(),
+        ):
             result = function(**arguments)
             if inspect.iscoroutine(result):
                 from grampus.sdk.dynamic.event_loop import run_coroutine

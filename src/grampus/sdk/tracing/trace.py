@@ -112,8 +112,8 @@ class Trace:
     def __init__(self, folder: Path, hooks: ModuleType, effects: GraphEffects) -> None:
         """`folder` is that of the file that declares the workflow. Rewritten code calls `hooks`."""
         # Tasks import this module, too, and shouldn't pay for what only tracing needs.
-        from grampus.sdk.changes.read_order import ReadOrder
         from grampus.sdk.tracing.added_tasks import AddedTasks
+        from grampus.sdk.tracing.read_order import ReadOrder
         from grampus.sdk.tracing.rewriting.observer import Observer
 
         self.read_order = ReadOrder()

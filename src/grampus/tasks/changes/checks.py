@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
 from grampus.domain.run import OUTPUT_NOT_KEPT
-from grampus.domain.values.later_use import DIFFERS, LaterUse, decode_uses
+from grampus.domain.values.later_use import DIFFERS, LaterUse, decode_uses, is_global
 from grampus.tasks.cache.hints import hint
 from grampus.tasks.changes.arguments import by_name, watch
 from grampus.tasks.changes.objects import walk
@@ -86,8 +86,8 @@ class Checks:
             check_upload_names(function, arguments, self._refuse)
         self._raise_failure()
         uses = decode_uses(self._later_uses)
-        watched: list[Any] = watch([x for x in uses if not x.is_global], arguments, function)
-        if of_globals := [use for use in uses if use.is_global]:
+        watched: list[Any] = watch([x for x in uses if not is_global(x)], arguments, function)
+        if of_globals := [use for use in uses if is_global(use)]:
             from grampus.tasks.changes.globals import WatchedGlobal
 
             watched += [WatchedGlobal(use, function) for use in of_globals]
@@ -106,7 +106,7 @@ class Checks:
         self._raise_failure()
         for each in watched:
             if text := each.describe_change(result):
-                self._refuse(text, each.use.path if each.use.is_global else each.use.path[:1])
+                self._refuse(text, each.use.path if is_global(each.use) else each.use.path[:1])
         if any(each.describe_change(None) for each in everything):
             hint("changed", "argument")
         return result
