@@ -21,7 +21,6 @@ from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.side_work import contained
 from grampus.tasks.installer.variables import installer_environment, pack_settings
 from grampus.tasks.launch import LaunchSettings
-from grampus.worker.endpoints.mlflow_port import MlflowPort
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.gpus.monitor import GpuMonitor
@@ -44,6 +43,7 @@ from grampus.worker.staging.environment import task_environment
 from grampus.worker.staging.environments.dependencies import SharedFolders
 from grampus.worker.staging.environments.installer_cache import repair_cache
 from grampus.worker.staging.kept_folders import discard_suspects
+from grampus.worker.staging.mlflow_port import MlflowPort
 from grampus.worker.staging.needs.need import Stores
 from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.preparation import Preparation

@@ -134,8 +134,9 @@ def test_only_authors_see_unlisted_files(tmp_path):
     flow = ground.write("flow.yaml", json.dumps({"workflow": "flow", "tasks": tasks}))
     with ground.up() as node, ground.client() as client:
         run = client.start(flow, wait=True)
-        for name, role, pattern in (("ann", "author", "flow"), ("bob", "operator", "*")):
+        for name, role, pattern in (("ann", "author", "flow"), ("bob", "author", "own")):
             client.users.add(name, role, pattern, login=False)
+            client.users.grant(name, "viewer", "*")
             token = client.tokens.create(name, user=name).token
             with httpx.Client(base_url=node.url) as web:
                 files, login = f"/api/v1/runs/{run.id}/tasks/a/files", f"Bearer {token}"
@@ -144,7 +145,11 @@ def test_only_authors_see_unlisted_files(tmp_path):
                 base = items[0]["url"].removesuffix("listed")
                 assert web.get(f"{base}.grampus-unlisted/other").status_code == 404
                 seen = len(items), read.status_code, web.get(f"{base}other").status_code
-            assert seen == ((2, 200, 200) if role == "author" else (1, 404, 404))
+                model = {"from_run": {"run": run.id, "task": "a", "path": "other"}}
+                route = f"/api/v1/models/{pattern}/versions"
+                added = web.post(route, json=model, headers={"Authorization": login})
+            assert seen == ((2, 200, 200) if name == "ann" else (1, 404, 404))
+            assert (added.status_code == 404) == (name == "bob"), added.text
 
 
 def test_a_task_that_loses_nothing_has_no_warning(client, run_tasks):

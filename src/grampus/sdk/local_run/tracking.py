@@ -45,7 +45,8 @@ class LocalTracking:
     def attempt(self, task: Task, name: str, number: int, cwd: Path) -> Iterator[dict[str, str]]:
         """Yields the variables of an attempt that runs in `cwd`, and then keeps what it left."""
         path = self._folder / "metrics"
-        variables, sources = {metric_writer.VARIABLE: str(path)}, [Source(str(cwd), task.files)]
+        variables = {metric_writer.VARIABLE: str(path)}
+        sources = [Source(str(cwd), task.files, withholds_credentials=True)]
         lost: list[LeftOut] = []
         with ExitStack() as stack:
             if task.mlflow:

@@ -14,7 +14,13 @@ from grampus.api.notes.note_room import require_spare
 from grampus.api.offloading.offload import offload
 from grampus.api.rights.rights import Rights
 from grampus.api.routes.runs.archive_index import read_archive
-from grampus.api.routes.runs.kept_files import Archives, KeptFile, find_archives, list_archives
+from grampus.api.routes.runs.kept_files import (
+    Archives,
+    KeptFile,
+    find_archives,
+    is_author,
+    list_archives,
+)
 from grampus.api.routes.runs.runs import find_run
 from grampus.api.schemas.services.models import RunFilesRequest
 from grampus.domain.access.caller import Caller
@@ -41,7 +47,8 @@ async def find_kept_model(backend: Backend, rights: Rights, asked: RunFilesReque
     found = await backend.reads.query(_read_kept_model, run, asked.task, asked.attempt)
     if found is None:
         raise NotFound(f"run {run} has no task {asked.task} that has kept files")
-    return found
+    is_for_author = await backend.reads.query(is_author, rights.caller, run)
+    return found._replace(files=found.files._replace(is_for_author=is_for_author))
 
 
 def _read_kept_model(

@@ -52,7 +52,6 @@ from grampus.tasks.tracking import mlflow_launch
 from grampus.tasks.tracking.mlflow_launch import SECRETS_VARIABLE
 from grampus.worker.cache.task_cache import TaskCache
 from grampus.worker.core.journal_state import FolderRecord, SparkAccess
-from grampus.worker.endpoints.mlflow_port import MlflowPort
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.process.warden_messages import WarmLibraries, WarmModule
@@ -69,6 +68,7 @@ from grampus.worker.staging.launching.import_reports import ImportReports
 from grampus.worker.staging.launching.run_forks import run_libraries
 from grampus.worker.staging.launching.run_sharing import RunSharing
 from grampus.worker.staging.launching.start_method import choose_start
+from grampus.worker.staging.mlflow_port import MlflowPort
 from grampus.worker.staging.needed_blobs import (
     needed_inputs,
 )

@@ -13,7 +13,6 @@ from grampus.tasks.launch import LaunchSettings, plan
 from grampus.worker.cache.task_cache import Hit, TaskCache
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.core.journal_state import Launched
-from grampus.worker.endpoints.mlflow_port import MlflowPort
 from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.airflow_homes import AirflowHomes
@@ -26,6 +25,7 @@ from grampus.worker.staging.bundles import Bundles
 from grampus.worker.staging.checks.sealed_folder import SealedFolder
 from grampus.worker.staging.datasets.lending import DatasetLending
 from grampus.worker.staging.environments.dependencies import SharedFolders
+from grampus.worker.staging.mlflow_port import MlflowPort
 from grampus.worker.staging.needed_blobs import NeededBlob, NeededBlobs
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.staging.work_folders import WorkFolders
