@@ -1,7 +1,7 @@
 """A program that describes the model in the folder `model`, as `grampus model add` would.
 
 It runs none of the model's code. It prints the manifest, and the parts that aren't in the files.
-Beside that folder is what `api/experiments/model_task.py` has written about the model's task.
+Beside that folder is what `api/routes/services/model_task.py` has written about the model's task.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from grampus.errors import GrampusError, Refused
 from grampus.experiments.messages import MakingTask
 from grampus.sdk.models.formats.task_code import TaskCode, bundle_files
 from grampus.sdk.models.prepare import prepare
+from grampus.sdk.models.prepared import PreparedModel
 from grampus.sdk.models.transfer import IGNORE
 from grampus.sdk.models.upload import Part, hash_files
 
@@ -32,15 +33,19 @@ def _confine(event: str, arguments: tuple[Any, ...]) -> None:
             raise PermissionError(errno.EACCES, "it is outside of the model's folder")
 
 
-def _read_task() -> tuple[TaskCode | None, bool]:
-    """Returns the task that has made the model, and whether the model may be refused."""
+def _prepare() -> PreparedModel:
     if not Path("task.json").exists():
-        return None, True
+        return prepare(Path("model"))
     task = json.decode(Path("task.json").read_bytes(), type=MakingTask)
     archive = Path("code.zip")
     sent = bundle_files(archive, Path("code")) if archive.exists() else {}
     kept = {name: partial(_kept_file, name) for name in task.kept}
-    return TaskCode(task.setup, lambda: sent, kept), task.is_guarded
+    try:
+        return prepare(Path("model"), made_by=TaskCode(task.setup, lambda: sent, kept))
+    except GrampusError:
+        if task.is_guarded:
+            raise
+        return prepare(Path("model"), is_guarded=False)
 
 
 def _kept_file(name: str) -> Path:
@@ -60,8 +65,7 @@ def _content(part: Part) -> bytes:
 def main() -> None:
     sys.addaudithook(_confine)
     try:
-        task, is_guarded = _read_task()
-        prepared = prepare(Path("model"), made_by=task, is_guarded=is_guarded)
+        prepared = _prepare()
         manifest, parts = hash_files(prepared, IGNORE)
     except GrampusError as error:
         sys.exit(str(error))

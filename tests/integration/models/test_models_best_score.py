@@ -6,6 +6,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 
+from grampus.errors import Refused
 from grampus.sdk.client import Client
 from grampus.sdk.models import updating
 from grampus.sdk.models.best_score import find_objection
@@ -119,12 +120,13 @@ def test_files_that_cannot_be_opened_make_no_version_even_without_a_holdout(mode
     assert done.reason.startswith("the new model fails: ValueError")
 
 
-def test_load_and_update_warn_of_a_module_that_is_not_stored(models, monkeypatch, capsys):
+def test_load_and_update_refuse_a_module_that_is_not_stored(models, monkeypatch):
     Path("m.pkl").write_bytes(b"cscored\nScored\np0\n(tR.")
     Path("scored.py").unlink()
     models.add("m", "m.pkl", alias="prod")
     Path("scored.py").write_text("class Scored: predict = partial_fit = lambda self, x, y=0: x")
     monkeypatch.syspath_prepend(Path.cwd())
-    models.load("m")
-    models.update("m", np.ones((1, 1)), np.ones(1), unchecked=True)
-    assert capsys.readouterr().err.count("imports 'scored', which isn't stored") == 2
+    with pytest.raises(Refused, match="imports 'scored', which isn't stored"):
+        models.load("m")
+    with pytest.raises(Refused, match="imports 'scored', which isn't stored"):
+        models.update("m", np.ones((1, 1)), np.ones(1), unchecked=True)

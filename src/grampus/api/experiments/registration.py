@@ -7,6 +7,7 @@ import re
 import shutil
 import tempfile
 from asyncio.subprocess import PIPE
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 from msgspec import msgpack
@@ -15,7 +16,6 @@ from msgspec.structs import replace
 from grampus.api.backend import Backend
 from grampus.api.experiments.artifacts import Artifact, read_file
 from grampus.api.experiments.journal import Journal, write_blob
-from grampus.api.experiments.model_task import ModelTask, write_task
 from grampus.api.experiments.process import end_program, start_program
 from grampus.api.notes.note_room import require_spare
 from grampus.domain.access.caller import Caller
@@ -31,11 +31,15 @@ from grampus.ledger.models.queries import ModelVersionView, read_version
 _META = "registered_model_meta"
 _DESCRIBE_TIMEOUT_S = 900.0
 _REGISTERED = re.compile(rf"{ARTIFACTS}{REGISTRY_FOLDER}/([^/]+)/([0-9]{{1,15}})")
+#: Writes the code and the packages of the task that has made a model into a folder.
+WriteTask = Callable[[Path], Awaitable[None]]
 
 
-async def describe_model(journal: Journal, caller: Caller, asked: RegistryChange) -> Manifest:
-    """Returns the manifest of the model that is to be registered, with all its parts stored."""
-    backend, source = journal.backend, asked.source
+async def describe_model(
+    journal: Journal, caller: Caller, source: str, write_task: WriteTask | None
+) -> Manifest:
+    """Returns the manifest of the model at an address, with all its parts stored."""
+    backend = journal.backend
     if not source.startswith(ARTIFACTS):
         raise UsageError(
             f"Grampus doesn't support registering {source[:200]}, which is outside of the cluster:"
@@ -48,15 +52,16 @@ async def describe_model(journal: Journal, caller: Caller, asked: RegistryChange
     if original := await _find_original(backend, source):
         content = b"".join([piece async for piece in backend.blobs.open(original.manifest)])
         return read_manifest(content)
-    task = None if asked.origin is None else ModelTask(asked.origin, caller)
-    return await describe_files(backend, files, journal.process.scratch, task)
+    return await describe_files(backend, files, journal.process.scratch, write_task)
 
 
 async def describe_files(
-    backend: Backend, files: dict[str, ModelFile], scratch: Path | None, task: ModelTask | None
+    backend: Backend,
+    files: dict[str, ModelFile],
+    scratch: Path | None,
+    write_task: WriteTask | None,
 ) -> Manifest:
-    """Returns the manifest for stored files, by their paths in the model. A single file's is "".
-    The model gets the modules and packages of the `task` that has made it."""
+    """Returns the manifest for stored files, by their paths in the model. A single file's is ""."""
     await require_spare(backend, sum(file.size for file in files.values()))
     folder = Path(tempfile.mkdtemp(dir=scratch))
     try:
@@ -66,8 +71,8 @@ async def describe_files(
             with path.open("wb") as copy:
                 async for piece in read_file(backend, file):
                     await asyncio.to_thread(copy.write, piece)
-        if task is not None:
-            await write_task(backend, task, folder)
+        if write_task is not None:
+            await write_task(folder)
         manifest, made = await _describe(folder)
     finally:
         await asyncio.to_thread(shutil.rmtree, folder)

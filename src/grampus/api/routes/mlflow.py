@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from functools import partial
 from operator import methodcaller
 from urllib.parse import quote
 
@@ -28,6 +29,7 @@ from grampus.api.problems import problem, unwrap_answer
 from grampus.api.requests.bodies import read_body
 from grampus.api.rights.rights import check_route
 from grampus.api.router import Router
+from grampus.api.routes.services.model_task import ModelTask, write_task
 from grampus.api.routes.services.models import actor_name, read_actor
 from grampus.api.warning_header import add_warning
 from grampus.domain.model import MAX_MODEL_BYTES, Manifest, ModelOrigin
@@ -205,8 +207,10 @@ async def _ask_and_commit(journal: Journal, request: Request, path: str, body: b
                     return reply
         if is_ready:
             await asyncio.sleep(backend.entropy(1)[0] / 10_000)
-        elif reply.registry is not None:
-            manifests[source] = await describe_model(journal, caller, reply.registry)
+        else:
+            origin = reply.registry.origin if reply.registry else None
+            write = partial(write_task, backend, ModelTask(origin, caller)) if origin else None
+            manifests[source] = await describe_model(journal, caller, source, write)
     raise Overloaded("other servers are writing to experiments all the time: try again")
 
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import math
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 from grampus.api.backend import Backend
 from grampus.api.experiments.artifacts import store_parts
-from grampus.api.experiments.model_task import ModelTask
 from grampus.api.experiments.registration import describe_files
 from grampus.api.notes.note_room import require_spare
 from grampus.api.offloading.offload import offload
@@ -22,6 +22,7 @@ from grampus.api.routes.runs.kept_files import (
     list_archives,
 )
 from grampus.api.routes.runs.runs import find_run
+from grampus.api.routes.services.model_task import ModelTask, write_task
 from grampus.api.schemas.services.models import RunFilesRequest
 from grampus.domain.access.caller import Caller
 from grampus.domain.access.roles import Role
@@ -97,7 +98,7 @@ async def describe_kept_model(
             pieces = read_archive(backend.blobs, archive, file.entry)
             files[below] = ModelFile(name, *await store_parts(backend, pieces))
     task = ModelTask(kept.origin, caller, is_taken_over=not kept.files.attempt)
-    manifest = await describe_files(backend, files, scratch, task)
+    manifest = await describe_files(backend, files, scratch, partial(write_task, backend, task))
     if problems := check_manifest(manifest):
         raise InvalidInput(problems)
     return manifest
