@@ -885,6 +885,8 @@ export interface components {
             partitions: string[];
             /** @default false */
             replace: boolean;
+            /** @default false */
+            shared: boolean;
         };
         DateAnswer: {
             cause: string;
@@ -921,11 +923,6 @@ export interface components {
             by: string | null;
             /** @default null */
             tz: string | null;
-        };
-        DefinitionItem: {
-            definition: components["schemas"]["Workflow"];
-            /** @default null */
-            replicas: number | null;
         };
         DefinitionText: {
             name: string;
@@ -1015,6 +1012,8 @@ export interface components {
             pools: components["schemas"]["DeploymentPool"][];
             /** @default false */
             prune: boolean;
+            /** @default [] */
+            skipped: string[];
             /** @default null */
             source: string | null;
             /** @default false */
@@ -1556,6 +1555,13 @@ export interface components {
         KeyWritten: {
             revision: number;
         };
+        LaterUse: [
+            (string | number)[],
+            (string | number)[],
+            string,
+            boolean,
+            boolean
+        ];
         LatestDatasetVersion: {
             /** Format: date-time */
             at: string;
@@ -3323,6 +3329,10 @@ export interface components {
         };
         ServiceRequest: {
             definition: components["schemas"]["Workflow"];
+            /** @default  */
+            file: string;
+            /** @default null */
+            project: string | null;
             /** @default null */
             replicas: number | null;
         };
@@ -3424,6 +3434,7 @@ export interface components {
         };
         SourceAnswer: {
             commit: string;
+            is_guarded: boolean;
             members: components["schemas"]["SourceMember"][];
             name: string;
             number: number;
@@ -3738,6 +3749,8 @@ export interface components {
             retry: components["schemas"]["Retry"];
             /** @default false */
             reuse: boolean | "run";
+            /** @default [] */
+            scratch: string[];
             /** @default [] */
             secrets: string[];
             /** @default 1 */
@@ -4237,6 +4250,10 @@ export interface components {
             imported_from: string;
             /** @default false */
             is_job: boolean;
+            /** @default {} */
+            later_uses: {
+                [key: string]: components["schemas"]["LaterUse"][];
+            };
             /** @default null */
             max_active_runs: number | null;
             /** @default null */
@@ -4314,10 +4331,19 @@ export interface components {
         WorkflowBatchApplied: {
             items: components["schemas"]["WorkflowApplied"][];
         };
+        WorkflowBatchItem: {
+            definition: components["schemas"]["Workflow"];
+            /** @default  */
+            file: string;
+            /** @default null */
+            project: string | null;
+            /** @default null */
+            replicas: number | null;
+        };
         WorkflowBatchRequest: {
             /** @default false */
             dry_run: boolean;
-            items: components["schemas"]["DefinitionItem"][];
+            items: components["schemas"]["WorkflowBatchItem"][];
         };
         WorkflowPage: {
             items: components["schemas"]["WorkflowAnswer"][];
@@ -4329,6 +4355,10 @@ export interface components {
         };
         WorkflowRequest: {
             definition: components["schemas"]["Workflow"];
+            /** @default  */
+            file: string;
+            /** @default null */
+            project: string | null;
         };
         WorkflowRollbackAnswer: {
             created: boolean;
