@@ -64,7 +64,9 @@ def test_refused_dags_stop_a_deployment_and_are_never_pruned(cli, monkeypatch):
     Path("airflow.yaml").write_text("airflow: 3\naccept: {no_effect: [b]}")
     for files[0] in (facts("a", "fail_fast"), FileFacts("dags/moved.py", error=Finding("broken"))):
         assert "would delete a" in cli("deploy", "--skip-refused", "--prune")[2]
+        assert "may only have been skipped" in cli("deploy", "--skip-refused")[1]
     files[0] = FileFacts("dags/a.py")
+    assert "may only have been skipped" not in cli("deploy", "--skip-refused", "--dry-run")[1]
     assert cli("deploy", "--skip-refused", "--prune")[0] == 0
     assert deployed() == ["b", "own"]
 
