@@ -59,8 +59,9 @@ def files(
 ) -> None:
     """List or download the files that a task has kept.
 
-    A task keeps the files that its option `files` names, also if it fails. For a sweep or a
-    `map`, each element's files go into a folder with its number.
+    A task keeps the files that its option `files` names, also if it fails. After a success, the
+    workflow's authors also get the other files that it left in its folder. For a sweep or a `map`,
+    each element's files go into a folder with its number.
 
     \b
     Examples:
