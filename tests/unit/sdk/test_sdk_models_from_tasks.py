@@ -95,6 +95,11 @@ def test_a_module_is_found_in_any_folder_unless_it_is_named_like_a_package(add):
     assert [*add(pickled("prep"), sent | {"c/__init__.py": ""})[1]] == ["prep.py"]
 
 
+def test_equal_copies_are_one_module_and_a_module_beats_a_plain_folder(add):
+    assert add(pickled("prep"), {"a/prep.py": "1", "b/prep.py": "1"})[1] == {"prep.py": "1"}
+    assert add(pickled("prep"), {"prep.py": "1", "prep/x.py": ""})[1] == {"prep.py": "1"}
+
+
 def test_included_files_are_those_of_the_task(add):
     sent = {"src/prep.py": "", "src/stop.txt": "a", "words.txt": "sent", "w/.env": "", "w/1": ""}
     include = ["words.txt", "**/stop.*", "w"]
