@@ -319,6 +319,9 @@ def w():
         ({"code": "open('data/a.csv', 'w')", "options": "files=['data']"}, "", ""),
         ({"code": "open('data/a.csv', 'w')", "options": "scratch=['*.csv']"}, "", ""),
         ({"code": "open('data/a.csv')", "options": "reads={'d': 'data'}"}, "", ""),
+        ({"code": "at_publish(open('data/a.csv'))"}, "", ""),
+        ({"code": "'data/requirements.txt'"}, "", ""),
+        ({"code": "open('data/empty/')"}, "", ""),
         ({"code": "{'data': 'other/*.csv', '*.csv': './'}"}, "", ""),
     ],
 )
@@ -328,6 +331,8 @@ def test_naming_a_file_that_is_not_sent_is_refused(tmp_path, is_project, given, 
     project = f"project: p\nformat: 3\nworkflows: [w.py]\nexclude: [{ignored}]"
     files |= {"grampus.yaml": project} if is_project else {".grampusignore": ignored}
     write_files(tmp_path, files)
+    (tmp_path / "data/empty").mkdir()
+    (tmp_path / "data/requirements.txt").touch()
     if not refused:
         assert load(tmp_path / "w.py")
         return

@@ -68,8 +68,9 @@ def test_a_full_outbox_waits_for_a_server_and_drops_nothing(monkeypatch):
 @pytest.mark.parametrize("name", ["acc@1", "a//b", "a/", "/a", "..a", ".", "", "x" * 251])
 def test_a_name_that_mlflow_would_refuse_is_refused_at_the_call(kind, name):
     check_batch({kind: [{"key": "val/top-1 é:x_."}, {"key": "x" * 250}]})
-    with pytest.raises(MlflowError):
+    with pytest.raises(MlflowError) as raised:
         check_batch({kind: [{"key": "loss"}, {"key": name}]})
+    assert raised.value.status == 400
 
 
 def test_what_is_added_while_a_batch_is_sent_is_not_lost():

@@ -13,6 +13,7 @@ import re
 from collections.abc import Callable, Iterator
 from functools import lru_cache
 from itertools import islice
+from operator import itemgetter
 from pathlib import Path
 
 from grampus.domain.credential_files import find_credentials
@@ -26,6 +27,7 @@ from grampus.sdk.loading.packages import syntax_tree
 #: Matches a text that is a path rather than a word: it has a slash or a suffix.
 PATH = re.compile(r"/|\.\w{1,10}\Z")
 _PATTERN_IN_FOLDER = re.compile(r"(\./)?[^*?/.][^*?/]*/.*[*?]")
+_PACKAGE_LIST = re.compile(r"(requirements|environment)[^/]*\.(txt|ya?ml)\Z")
 _MAX_MATCHES, _MAX_LENGTH = 100, 500
 
 
@@ -85,9 +87,23 @@ def paths_in(module: Path) -> tuple[tuple[str, int], ...]:
 
 @lru_cache(maxsize=1024)
 def _paths_in(module: Path, changed: int, size: int) -> tuple[tuple[str, int], ...]:
-    return tuple(
-        (node.value, node.lineno)
-        for node in ast.walk(syntax_tree(module))
-        if isinstance(node, ast.Constant) and isinstance(node.value, str)
-        if len(node.value) <= _MAX_LENGTH and PATH.search(node.value)
-    )
+    found, todo = [], list[ast.AST]([syntax_tree(module)])
+    while todo:
+        node = todo.pop()
+        if isinstance(node, ast.Constant) and isinstance(node.value, str):
+            is_path = len(node.value) <= _MAX_LENGTH and PATH.search(node.value)
+            if is_path and not _PACKAGE_LIST.search(node.value):
+                found.append((node.value, node.lineno))
+        elif not _is_for_publishing(node):
+            todo += ast.iter_child_nodes(node)
+    return tuple(sorted(found, key=itemgetter(1)))
+
+
+def _is_for_publishing(node: ast.AST) -> bool:
+    """Only the machine that publishes reads the files that these name."""
+    match node:
+        case ast.keyword(arg="requires"):
+            return True
+        case ast.Call(func=ast.Name(id="at_publish") | ast.Attribute(attr="at_publish")):
+            return True
+    return False
