@@ -18,7 +18,7 @@ JSON, JSONB, TEXT = 114, 3802, 25
 @pytest.fixture(autouse=True)
 def warnings(monkeypatch):
     found = []
-    for module in (binary_columns, binding, json_columns, script_log):
+    for module in (binary_columns, json_columns, script_log):
         monkeypatch.setattr(module, "warn", found.append)
     return found
 
@@ -32,7 +32,7 @@ def values(text, **params):
 
 
 @pytest.mark.parametrize(
-    ("code", "sent", "warned"),
+    ("code", "sent", "refused"),
     [
         (":a, :b", [b"a", b"b"], 0),
         ("decode(:a, 'base64'), :b", ["YQ==", b"b"], 0),
@@ -44,9 +44,10 @@ def values(text, **params):
         ("decode(x, 'base64'), :a, :b", ["YQ==", "Yg=="], 2),
     ],
 )
-def test_bytes_stay_text_where_the_statement_decodes_them(warnings, code, sent, warned):
-    assert values(f"SELECT {code}", a=BytesText("YQ=="), b=BytesText("Yg==")) == sent
-    assert len(warnings) == warned
+def test_bytes_stay_text_where_the_statement_decodes_them(code, sent, refused):
+    params, refusals = {"a": BytesText("YQ=="), "b": BytesText("Yg==")}, []
+    bound = binding.bind(statement(f"SELECT {code}"), params, "postgresql", refusals.append)
+    assert (list(bound.values.values()), len(refusals)) == (sent, refused)
 
 
 @pytest.mark.parametrize(
@@ -90,7 +91,7 @@ def test_only_a_stored_json_null_is_a_warning(warnings, kind, table, raw, warned
 
 
 @pytest.mark.parametrize(
-    ("target", "rows", "warned"),
+    ("target", "rows", "refused"),
     [
         ("t", [["YQ==", "YQ=="], ["YWJj", None]], 1),
         ('main."t" ("DATA", name)', [["YWI=", "a b"]], 1),
@@ -101,12 +102,15 @@ def test_only_a_stored_json_null_is_a_warning(warnings, kind, table, raw, warned
         ("missing", [["a", "YQ=="]], 0),
     ],
 )
-def test_base64_is_a_warning_only_in_a_binary_column(warnings, target, rows, warned):
+def test_base64_is_refused_only_in_a_binary_column(warnings, target, rows, refused):
+    refusals = []
     engine = sqlalchemy.create_engine("sqlite://", poolclass=sqlalchemy.NullPool)
     with engine.connect() as connection:
         connection.exec_driver_sql("CREATE TABLE t (name TEXT, data BLOB)")
-        binary_columns.warn_of_base64(connection, f"INSERT INTO {target} VALUES ", rows)
-    assert ["column t.data." in each.lower() for each in warnings] == [True] * warned
+        sql = f"INSERT INTO {target} VALUES "
+        binary_columns.check_binary_columns(connection, sql, rows, refusals.append)
+    assert ["column t.data " in each.lower() for each in refusals] == [True] * refused
+    assert warnings == []
 
 
 def connection_to(dialect):
