@@ -205,3 +205,14 @@ def test_a_rename_must_not_leave_a_follower_behind(site):
         renamed, follower % "nightly", prune=False
     )
     assert not site.deploy(renamed, follower % "n", prune=False).refusals
+
+
+def test_plain_workflows_add_no_statements_for_these_guards():
+    def count(names):
+        site, statements = Site(), []
+        site.deploy(*names)
+        site.ledger.database._connection.exec_trace = lambda _, x, __: not statements.append(x)
+        site.deploy(*names)
+        return sum(bool(re.search("gone_workflow|paused_by|json_each", x)) for x in statements)
+
+    assert count("abcde") == count("a")

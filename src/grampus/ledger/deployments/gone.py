@@ -10,23 +10,29 @@ from collections.abc import Collection, Sequence
 
 from msgspec import UNSET
 
-from grampus.domain.schedules.schedule_names import name_range
+from grampus.domain.schedules.schedule_names import name_range, workflow_of
 from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.deployments.commands import Deployment, Published
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import DeleteWorkflow, PauseSchedule
-from grampus.ledger.runs.gone_rows import GONE, is_gone
+from grampus.ledger.runs.gone_rows import GONE
 from grampus.ledger.subject import Handlers, Subject, after
 
 _PAUSES = """
 SELECT workflow, paused, paused_by FROM schedule
 WHERE workflow = ? OR (workflow > ? AND workflow < ?) ORDER BY workflow
 """
+_GONE_AGAIN = "is gone from the project again, and its schedules are paused"
+#: A renamed workflow may have inherited the pause without being gone.
+_AWAY = "SELECT workflow FROM gone_workflow UNION SELECT workflow FROM schedule WHERE paused_by = ?"
 
 
 def list_gone(tx: RunTransaction, names: Collection[str]) -> list[str]:
-    return [name for name in sorted(names) if tx.version >= GUARD_VERSION and is_gone(tx.db, name)]
+    if tx.version < GUARD_VERSION:
+        return []
+    rows = tx.db.query("SELECT workflow FROM gone_workflow ORDER BY workflow")
+    return [name for (name,) in rows if name in names]
 
 
 def leave(
@@ -55,17 +61,19 @@ def settle_members(
     """Ends the pauses of the members, except of those that a rollback leaves `gone`."""
     if tx.version < GUARD_VERSION:
         return
+    away = {workflow_of(name) for (name,) in tx.db.query(_AWAY, (GONE,))}
     for member, result in zip(deployment.members, results, strict=True):
         if isinstance(result, str):
             continue
-        if member.name not in gone:
+        if member.name in gone:
+            if _mark(handlers, tx, at, member.name):
+                result.changes.append(_GONE_AGAIN)
+        elif member.name in away:
             result.changes.extend(bring_back(handlers, tx, at, member.name))
-        elif _mark(handlers, tx, at, member.name):
-            result.changes.append("is gone from the project again, and its schedules are paused")
 
 
 def bring_back(handlers: Handlers, tx: RunTransaction, at: int, name: str) -> list[str]:
-    """Returns notes for the user. A renamed workflow may have inherited the pause."""
+    """Returns notes for the user."""
     tx.db.execute("DELETE FROM gone_workflow WHERE workflow = ?", (name,))
     paused = [each for each, _, by in tx.db.query(_PAUSES, name_range(name)) if by == GONE]
     for schedule in paused:
