@@ -329,7 +329,7 @@ def test_dates_are_accepted_and_follow_a_rename_and_a_prune(grampus):
     assert "done elsewhere" in grampus("audit list")
     with Client() as client:
         client.secrets.put("key", "a long secret", workflows="ods")
-    grampus("alert add --on failed --for ods --run mail")
+    grampus("alert add --on failed --for ods* --run mail")
 
     file.write_text(PLAIN.format("stage") + daily + "renamed_from: ods")
     assert "mail is scheduled after ods" in grampus("deploy", 4)

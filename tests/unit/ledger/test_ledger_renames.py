@@ -74,6 +74,20 @@ def recovered(world):
     return [name for (name,) in world.ledger.database.query("SELECT workflow FROM alert")]
 
 
+def test_a_rule_for_the_old_name_follows_until_that_is_used_again(world):
+    def alerted(day):
+        world.ledger.database.execute("DELETE FROM alert")
+        world.fail(world.run_for("new", day))
+        return world.ledger.database.query("SELECT channel FROM alert")
+
+    world.do(AddAlertRule(world.now, ("failed",), "old", "pager", "ann"))
+    world.deploy(NEW, REPORT)
+    assert alerted(DAYS[2]) == [("pager",)]
+    assert "rule" not in str(describe_uses(world.queries(), "old", "new", {}, ALL_NAMES))
+    world.deploy(flow("new"), OLD, REPORT)
+    assert alerted("11-04 02:00") == []
+
+
 def test_a_rename_moves_dates_pauses_and_the_failure_there_and_back(world):
     world.fail(failed := world.run_for("old", DAYS[2]))
     world.do(PauseSchedule(world.now, "old", True, "ann"))

@@ -13,8 +13,10 @@ from grampus.ledger.alerts import loops
 from grampus.ledger.alerts.chains import chain_of_alert, is_started_by_alert
 from grampus.ledger.alerts.commands import RUN_CHANNEL, RuleEvent
 from grampus.ledger.alerts.events import AlertRaised
+from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.labels.rows import read_labels, split_labels
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.former_names import names_with_runs
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.overview.failures import find_failures
 
@@ -61,11 +63,13 @@ def find_channels(
     rules = tx.db.query("SELECT events, scope, channel, tags, owners FROM alert_rule ORDER BY id")
     if rules and kind in _ENDS and _is_sub_run(tx, run):
         rules = []
+    # A rule for one workflow follows it through a rename.
+    names = names_with_runs(tx.db, workflow) if rules and tx.version >= GUARD_VERSION else []
     found = {
         channel: None
         for events, scope, channel, tags, owners in rules
         if kind in events.split(",")
-        and matches_workflow(scope, workflow)
+        and (matches_workflow(scope, workflow) or scope in names)
         and _has_labels(tx, workflow, Labels(split_labels(tags), split_labels(owners)))
     }
     for notify in own_rules(tx, workflow):
