@@ -160,6 +160,28 @@ def test_a_plan_lists_datasets_and_a_terminal_asks_before_joining(tmp_path, monk
         assert (code, warning in text) == (0, False)
 
 
+def test_a_job_does_not_replace_a_projects_dataset(tmp_path, monkeypatch, capsys):
+    flow = b"workflow: a\ntasks: {it: {shell: 'true', writes: {state: s}}}"
+    files = {"grampus.yaml": PROJECT % b"one", "a.yaml": flow, "sub/x": b""}
+    one, grampus = write(tmp_path / "one", files), caller(capsys)
+    two = write(tmp_path / "two", {"grampus.yaml": PROJECT % b"two"})
+    lone = write(tmp_path / "lone", {"x": b""})
+
+    def submit(folder, *options):
+        monkeypatch.chdir(folder)
+        code, _, error = grampus("submit", "-d", *options, "--", "true")
+        return " ".join(error.split()) if code else ""
+
+    with found(tmp_path, monkeypatch):
+        grampus("deploy", str(one))
+        for folder, entry in [(lone, "state=s"), (two, "state/day=1=s")]:
+            assert re.search("project one.*--shared", submit(folder, "--writes", entry))
+        assert submit(one / "sub", "--writes", "state=s") == ""
+        assert submit(lone, "--reads", "state=s", "--writes", "other=o") == ""
+        assert submit(lone, "--shared", "state=s") == ""
+        assert "keep one" in submit(lone, "--shared", "state=s", "--writes", "state=s")
+
+
 def test_an_experiment_does_not_replace_a_project(tmp_path, monkeypatch, capsys):
     flow = b"workflow: %s\nschedule: {cron: '0 0 1 1 *'}\ntasks: {it: {shell: 'true'}}"
     files = {"grampus.yaml": PROJECT % b"one", "a.yaml": flow % b"a", "b.yaml": flow % b"b"}

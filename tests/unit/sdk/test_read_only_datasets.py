@@ -45,10 +45,10 @@ def test_a_wrong_entry_is_refused(option):
 
 
 def test_a_job_can_have_both_kinds():
-    reads = dataset_reads(definition.reads(["a=in"], ["b=big"]))
+    reads = dataset_reads(definition.entries("reads", ["a=in"], "read_only", ["b=big"]))
     assert reads == {"a": "in", "b": DatasetRead("big", read_only=True)}
     with pytest.raises(UsageError, match="keep one"):
-        definition.reads(["a=in"], ["a=in"])
+        definition.entries("reads", ["a=in"], "read_only", ["a=in"])
 
 
 @task(reads={"shop": {"folder": "in", "read_only": True}})

@@ -148,6 +148,9 @@ def submit(
     writes: Annotated[
         Texts, _option("DATASET=PATH", "Like --reads, but a success saves the folder as a version.")
     ] = None,
+    shared: Annotated[
+        Texts, _option("DATASET=PATH", "Like --writes, for a dataset of another project.")
+    ] = None,
     files: Annotated[Texts, _option("PATTERN", "Keep only these output files.")] = None,
     max_kept: Annotated[
         Text, _option("SIZE", "Limit for new files and checkpoints that are kept (default: 10G).")
@@ -196,8 +199,8 @@ def submit(
         "checkpoints": checkpoints or None, "timeout": timeout, "stall": stall, "grace": grace,
         "preemptible": True if preemptible in ("0", "true") else preemptible, "lease": lease,
         "max_lost": max_lost, "files": files, "mlflow": mlflow or None, "engine": engine,
-        "reads": definition.reads(reads or [], read_only or []) or None,
-        "writes": definition.datasets("--writes", writes or []) or None,
+        "reads": definition.entries("reads", reads or [], "read_only", read_only or []),
+        "writes": definition.entries("writes", writes or [], "shared", shared or []),
     }  # fmt: skip
     earlier = None
     if resume is not None:

@@ -96,14 +96,16 @@ def _partition_and_folder(flag: str, pair: str) -> tuple[str, str]:
     return name, folder
 
 
-def reads(copied: Sequence[str], read_only: Sequence[str]) -> dict[str, object]:
-    """Returns `reads` as a workflow file has it."""
-    found = dict[str, object](datasets("--reads", copied))
-    for name, folder in datasets("--read-only", read_only).items():
+def entries(
+    field: str, plain: Sequence[str], option: str, with_option: Sequence[str]
+) -> dict[str, object] | None:
+    """Returns `reads` or `writes` as a workflow file has it."""
+    found = dict[str, object](datasets(_flag_of(field), plain))
+    for name, folder in datasets(_flag_of(option), with_option).items():
         if name in found:
-            raise UsageError(f"both --reads and --read-only name {name}: keep one")
-        found[name] = {"folder": folder, "read_only": True}
-    return found
+            raise UsageError(f"both {_flag_of(field)} and {_flag_of(option)} name {name}: keep one")
+        found[name] = {"folder": folder, option: True}
+    return found or None
 
 
 def job_task(

@@ -231,10 +231,12 @@ class StartOperations(WorkflowOperations, RunOperations):
         if like is not None:
             body |= {"like": self.run(like).id, "from": task, "keep_results": keep_results}
         # Imported late: a running task must be able to import the client after an upgrade.
-        from grampus.sdk.publishing.server import needing_features
+        from grampus.sdk.publishing.server import Server, needing_features
         from grampus.sdk.publishing.trial_origin import find_checkouts
 
         body["checkouts"] = find_checkouts([loaded, *called]) or None
+        if loaded.workflow.is_job and any(each.writes for each in loaded.workflow.tasks):
+            body["project"] = Server(self._transport).project_file(loaded).get("project")
         work = time_to_check(b"".join([definition, *callees]))
         with needing_features(self._api, loaded.workflow):
             return self._submit("/runs:trial", body, key, work)

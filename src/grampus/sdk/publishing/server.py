@@ -47,8 +47,9 @@ def as_text(path: str) -> str:
 
 
 def _project_around(loaded: Loaded) -> ProjectName | None:
-    """A model service has no files of its project, so loading it doesn't name one."""
-    if loaded.bundle is None and (root := find_root(loaded.source.parent)) is not None:
+    """Jobs and model services aren't loaded with their project's files, so they don't name one."""
+    is_apart = loaded.bundle is None or loaded.workflow.is_job
+    if is_apart and (root := find_root(loaded.source.parent)) is not None:
         with suppress(GrampusError):
             return ProjectName(read_project_file(root).name, root)
     return None
@@ -104,7 +105,7 @@ class Server:
         ]:
             raise with_outcome(refusal(problems, VersionMismatch), NOTHING) from None
 
-    def _project_file(self, loaded: Loaded) -> dict[str, Any]:
+    def project_file(self, loaded: Loaded) -> dict[str, Any]:
         """Returns the fields that say where it is declared, if the cluster knows them."""
         if (project := loaded.project or _project_around(loaded)) is None:
             return {}
@@ -119,7 +120,7 @@ class Server:
         """Publishes all definitions or none."""
         items = [
             {"definition": msgspec.Raw(each.workflow.content()), "replicas": each.replicas}
-            | self._project_file(each)
+            | self.project_file(each)
             for each in loaded
         ]
         body = encode_json({"items": items, "dry_run": dry_run})
@@ -131,7 +132,7 @@ class Server:
     def apply_one(self, loaded: Loaded) -> Applied:
         path = "/workflows"
         definition = loaded.workflow.content()
-        body: dict[str, Any] = {"definition": msgspec.Raw(definition), **self._project_file(loaded)}
+        body: dict[str, Any] = {"definition": msgspec.Raw(definition), **self.project_file(loaded)}
         if loaded.workflow.service is not None:
             path, body["replicas"] = "/services", loaded.replicas
         with needing_features(self.api, loaded.workflow):

@@ -38,9 +38,10 @@ from grampus.domain.cache.entries import FRESH
 from grampus.domain.definition.origin import Checkout
 from grampus.domain.required_version import describe_new_features, required_apply_version
 from grampus.domain.workflow import Workflow
-from grampus.errors import GrampusError, NotFound
+from grampus.errors import GrampusError, NotFound, Refused
 from grampus.ids import content_hash, run_id
 from grampus.ledger.deployments.commands import RecordOrigin
+from grampus.ledger.deployments.dataset_owners import check_job
 from grampus.ledger.deployments.queries import list_tried_without_origin
 from grampus.ledger.publishing.commands import TrialGroup, trial_commands
 from grampus.ledger.runs.commands import StoreCallee, SubmitTrial, SubmitTrialPart
@@ -84,6 +85,9 @@ async def start_trial(
     idempotency_key: IdempotencyKey = None,
 ) -> Response:
     workflow, packed = await admit(backend, uploads, body.definition, "try")
+    if workflow.is_job and any(task.writes for task in workflow.tasks):
+        if reason := await backend.reads.query(check_job, workflow, body.project or ""):
+            raise Refused(reason)
     id = await chosen_id(
         backend, uploads.directory, uploads.rights, workflow.name, body.id, idempotency_key
     )

@@ -134,6 +134,12 @@ class TrialRequest(LikeOptions):
     )
     tick: TickText | None = None
     id: RunIdText | None = Field(default=None, description="ID of the run, as in `RunRequest`.")
+    project: str | None = Field(
+        default=None,
+        max_length=64,
+        description="The project from whose folder a job is submitted, so that it can write that"
+        " project's datasets. Send it only if the source `is_guarded`.",
+    )
 
 
 class RunAccepted(Answer):
