@@ -142,7 +142,7 @@ def is_refused(ground, source, is_imported=False):
         module = is_imported and importlib.import_module(ground.name)
         problems = module.flow.trace().problems if module else load(ground.file) and ()
     except InvalidInput as error:
-        problems = error.problems
+        problems = [each for each in error.problems if "isn't sent" not in each.message]
     assert all("runs once" in each.message for each in problems)
     lines = [each.line for each in problems]
     assert lines in ([], [line])

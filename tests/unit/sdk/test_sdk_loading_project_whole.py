@@ -300,6 +300,7 @@ def total():
 @workflow({include})
 def w():
     total()
+    assert "data/a.csv"  # Only publishing runs this.
     shell("cat {word}", name="cat")
 """
 

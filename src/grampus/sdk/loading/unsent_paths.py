@@ -28,6 +28,7 @@ from grampus.sdk.loading.packages import syntax_tree
 PATH = re.compile(r"/|\.\w{1,10}\Z")
 _PATTERN_IN_FOLDER = re.compile(r"(\./)?[^*?/.][^*?/]*/.*[*?]")
 _PACKAGE_LIST = re.compile(r"(requirements|environment)[^/]*\.(txt|ya?ml)\Z")
+_WORKFLOW = re.compile(r"(grampus\.)?workflow\b")
 _MAX_MATCHES, _MAX_LENGTH = 100, 500
 
 
@@ -106,4 +107,7 @@ def _is_for_publishing(node: ast.AST) -> bool:
             return True
         case ast.Call(func=ast.Name(id="at_publish") | ast.Attribute(attr="at_publish")):
             return True
+        case ast.FunctionDef(decorator_list=decorators):
+            texts = map(ast.unparse, decorators)
+            return any(_WORKFLOW.match(text) and "dynamic" not in text for text in texts)
     return False
