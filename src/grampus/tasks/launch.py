@@ -312,8 +312,6 @@ def _prepare(
     if isinstance(action, Serve):
         threads = max(1, task.resources.cpu // 1000)
         own = {"GRAMPUS_BATCH": str(action.batch), "GRAMPUS_THREADS": str(threads)}
-        if invocation.is_guarded:  # A replica has no spec.
-            own["GRAMPUS_GUARDED"] = "true"
         if action.rows is not None:
             own["GRAMPUS_BATCH_ROWS"] = str(action.rows)
         if task.endpoint is not None and not task.endpoint.repeat:
@@ -403,6 +401,7 @@ def identity_variables(invocation: InvocationFields) -> dict[str, str]:
         "GRAMPUS_TICK_START": str(min(ends)),
         "GRAMPUS_TICK_END": str(max(ends)),
         "GRAMPUS_TICK_TZ": invocation.tz,
+        **({} if invocation.is_guarded else {"GRAMPUS_GUARDED": "false"}),
     }
 
 

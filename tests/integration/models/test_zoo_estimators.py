@@ -415,8 +415,8 @@ def test_a_wrong_column_is_the_callers_error(tmp_path, name, row, text):
 def test_a_dash_in_a_csv_request_does_not_turn_numbers_into_text(tmp_path, monkeypatch):
     entry = fitted(lambda: with_function(own.in_hamburg), "zip")(tmp_path)
     with in_process(add(entry, tmp_path)) as served:
-        assert post(served, served.invocations, "zip\n20095\n-\n", "text/csv")
-        monkeypatch.setenv("GRAMPUS_GUARDED", "true")
         assert post(served, served.invocations, "zip\n20095\nSW1\nEC2\n", "text/csv")
         with pytest.raises(Refused, match="can be text or not"):
             post(served, served.invocations, "zip\n20095\n-\n", "text/csv")
+        monkeypatch.setenv("GRAMPUS_GUARDED", "false")
+        assert post(served, served.invocations, "zip\n20095\n-\n", "text/csv")
