@@ -125,6 +125,24 @@ def test_a_refusal_names_the_results_and_an_earlier_version_only_warns(capsys):
         score("tuesday")
 
 
+@pytest.mark.parametrize("old", ["part-00000-3f2a-c000.csv", "part.1.csv"])
+def test_a_pattern_that_the_shell_has_expanded_notices_a_new_export(old):
+    write(f"export/{old}", 1)
+    score(f"export/{old}")
+    os.rename(f"export/{old}", "export/part-00000-9b7c-c000.csv")
+    with pytest.raises(TaskFailure, match=f"export/{old}, which is gone"):
+        score("export/part-00000-9b7c-c000.csv")
+    assert results() == {old: 2}
+
+
+def test_files_that_are_scored_by_name_may_be_archived():
+    for day in (1, 2):
+        write(f"inbox/partners-{day}.csv", day)
+        score(f"inbox/partners-{day}.csv")
+        os.unlink(f"inbox/partners-{day}.csv")
+    assert results() == {"partners-1.csv": 2, "partners-2.csv": 4}
+
+
 def test_of_two_runs_at_once_the_second_does_not_replace_the_first(monkeypatch):
     from grampus.tasks.scoring import scorer
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import os
+import re
 from collections.abc import Mapping, Sequence
 from functools import cache
 from itertools import takewhile
@@ -15,12 +16,17 @@ from itertools import takewhile
 from grampus.domain.path_patterns import is_matched
 from grampus.tasks.scoring.pieces import Piece
 
+#: The name of a part of a table, as Spark, Dask and pyarrow write it.
+_PART = re.compile(r"(?<=/)part[-.]\d[^/]*\Z")
+
 
 class Sources:
     def __init__(self, patterns: Sequence[str], copies: Mapping[str, str]) -> None:
         """`patterns` name the files to score. `copies` has a name for each folder, by its full
         path, that lasts only as long as this attempt."""
-        self._patterns = [os.path.abspath(os.path.expanduser(each)) for each in patterns]
+        paths = (os.path.abspath(os.path.expanduser(each)) for each in patterns)
+        # If a shell has expanded the pattern, one part of an export stands for the others.
+        self._patterns = {_PART.sub("part[-.][0-9]*", path) for path in paths}
         self._copies = dict(sorted(copies.items(), key=lambda each: -len(each[0])))
         self._stamp = cache(self._read_stamp)
 
