@@ -12,6 +12,7 @@ from grampus.domain.workflow import Python, Shell, Task
 from grampus.errors import InvalidInput
 from grampus.sdk.models.formats.task_code import TaskCode
 from grampus.sdk.models.prepare import prepare
+from grampus.sdk.models.upload import hash_files
 
 PINS = {"pandas": ("2.3.3", ""), "scikit-learn": ("1.6.1", ""), "torch": ("2.1+cpu", "")}
 PINNED = ("pandas==2.3.3", "scikit-learn==1.6.1", "torch==2.1")
@@ -58,6 +59,23 @@ def add(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
         return found.requires, {each.path: each.source.read_text() for each in others}
 
     return add
+
+
+@pytest.mark.parametrize(
+    ("lines", "is_added"),
+    [
+        (["numpy==1.26.4"], True),
+        (["numpy>=1.20,<2", "pandas"], True),
+        (["numpy==2.0.2"], False),
+        (["numpy<2.3", "numpyro==1.0"], False),
+        (["numpy==1.26.4", "pyarrow==15.0.0"], False),
+        (["numpy==1.26.4 --hash=sha256:ab"], False),
+    ],
+)
+def test_numpy_1_gets_a_pyarrow_that_can_be_imported(add, lines, is_added):
+    Path("m.pkl").write_bytes(pickled("numpy"))
+    manifest, _ = hash_files(prepare("m.pkl", requires=lines), lambda progress: None)
+    assert ("pyarrow<26" in manifest.requires) == is_added
 
 
 def test_modules_and_versions_are_those_of_the_task(add):

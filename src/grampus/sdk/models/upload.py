@@ -18,6 +18,7 @@ from grampus.http_client.transfers import upload
 from grampus.http_client.transport import Transport
 from grampus.ids import content_hash
 from grampus.sdk.http.documents import API
+from grampus.sdk.models.formats.model_packages import with_working_pyarrow
 from grampus.sdk.models.model_files import SourceFile, display
 from grampus.sdk.models.prepared import PreparedModel
 from grampus.sdk.models.transfer import FILES, OnProgress, TransferProgress
@@ -46,8 +47,9 @@ def hash_files(model: PreparedModel, on_progress: OnProgress) -> tuple[Manifest,
             done += len(data)
             on_progress(TransferProgress("reading", done, total))
         files.append(ModelFile(file.path, file.size, tuple(hashes)))
+    requires = for_manifest(with_working_pyarrow(model.requires))
     manifest = Manifest(
-        model.format, tuple(files), model.entry, model.signature, for_manifest(model.requires),
+        model.format, tuple(files), model.entry, model.signature, requires,
         example=model.example, holdout=model.holdout, replaceable=model.replaceable,
         learned=model.learned,
     )  # fmt: skip

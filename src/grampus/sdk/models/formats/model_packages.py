@@ -15,6 +15,7 @@ _WELL_KNOWN = frozenset(
     "cloudpickle joblib lightgbm mlflow narwhals numpy pandas pyarrow scipy sklearn skops"
     " threadpoolctl torch xgboost".split()
 )
+_NUMPY_1 = re.compile(r"numpy([^\w;][^;]*,)?((==|~=|<=?)1\.|<2(\.0)*(?![.\d]))")
 _NAME = re.compile(r"[A-Za-z0-9][\w.-]*")
 
 
@@ -37,6 +38,16 @@ def with_pins(own: Sequence[str], pins: Sequence[str]) -> tuple[str, ...]:
             return ()
     others = [line for line in own if not _name(line) or _name(line) not in pinned]
     return canonical_lines([*pins, *others]) if pins else ()
+
+
+def with_working_pyarrow(lines: Sequence[str]) -> Sequence[str]:
+    """Adds an older pyarrow to a list with NumPy 1, because scoring would use the worker's.
+
+    Since version 26, pyarrow can't be imported beside NumPy 1, and doesn't tell installers so."""
+    is_closed = any("--hash" in line or line == "--no-index" for line in lines)
+    if is_closed or "pyarrow" in map(_name, lines) or not any(map(_NUMPY_1.match, lines)):
+        return lines
+    return canonical_lines([*lines, "pyarrow<26"])
 
 
 def is_package(module: str, requires: Iterable[str]) -> bool:
