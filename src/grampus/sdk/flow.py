@@ -26,6 +26,7 @@ from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.templates.references import ITEM
 from grampus.domain.workflow import Param, Schema, StartWorkflow, Workflow
 from grampus.errors import Problem, UsageError
+from grampus.sdk.at_publish import GRAPH_FUNCTIONS
 from grampus.sdk.declarations.start import call_workflow, returned_task, start
 from grampus.sdk.declarations.timing import Timing
 from grampus.sdk.declarations.timing import cron as cron  # Programs import these from this module.
@@ -124,6 +125,8 @@ class WorkflowFunction(HasTarget):
         functools.update_wrapper(self, function)
         self._loop = LoopVariables(function)
         self._declared_at = _running_statement()
+        if not options.get("dynamic"):
+            GRAPH_FUNCTIONS.add((os.path.abspath(self.source), function.__code__.co_firstlineno))
 
     @property
     def name(self) -> str:

@@ -131,6 +131,14 @@ class Lazy:
         return self._data["n"]
     def peek(self): return self._data
 LAZY = Lazy()
+class Count:
+    def __init__(self): self.n = 0
+    def next(self):
+        self.n += 1
+        return self.n
+COUNT = Count()
+@task
+def next_number(): return COUNT.next()
 @task
 def lazy(): return LAZY.get()
 @task
@@ -254,7 +262,8 @@ BOTH = {
     "p = parts(); a = p['a']; set_a(p); show(a)": "",
     "rows = load(); first = rows[0]; fill(rows); show(first)": ROWS,
     "a, b = pair(); n = len(a); add(1, a); show(n, len(b))": "",
-    "LAZY.get(); lazy()": "",
+    "lazy(); lazy()": "",
+    "COUNT.next(); next_number()": SHARED,
     "LAZY.load(); peek()": SHARED,
     "g = grid(); bump(g); show(len(g), g.shape)": "",
     "hides(write('a'))": "a received path is absolute",

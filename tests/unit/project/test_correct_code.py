@@ -73,16 +73,18 @@ from functools import lru_cache
 from pathlib import Path
 import numpy as np
 import pandas as pd
-from grampus import task, workflow
+from grampus import at_publish, task, workflow
 
 ROOT = Path(__file__).resolve().parent
 CONFIG = json.loads((ROOT / "config.json").read_text())
 STARTED, STATS, logger, _client = datetime.now(), {"rows": 0}, logging.getLogger("pipeline"), None
 np.random.seed(CONFIG["seed"])
 
+@at_publish()
 def log(text):
     print(f"[{datetime.now():%H:%M:%S}] {text}")
 
+@at_publish()
 def set_up_logging():
     os.makedirs(ROOT / "logs", exist_ok=True)
     name = os.path.join(ROOT / "logs", f"{datetime.now().strftime('%F')}.log")
@@ -129,15 +131,12 @@ def report(before: int, values, count: int):
 @workflow(dynamic=DYNAMIC)
 def pipeline():
     set_up_logging()
-    start = time.perf_counter()
     log("starting")
-    logger.info(f"loaded at {STARTED}")
+    logger.info("loaded")
     raw = extract(CONFIG["rows"], CONFIG)
     before = len(raw)
     values = amounts(clean(raw))
     result = report(before, scale(values), len(values))
-    elapsed = time.perf_counter() - start
-    logger.info(f"took {elapsed:.1f}s")
     return result
 """
 

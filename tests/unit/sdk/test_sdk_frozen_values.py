@@ -105,9 +105,9 @@ def publish(tmp_path):
         "def get(): return time.time()\n@workflow\ndef flow():\n with at_publish(): use(get())",
         "A = time.time()\n@workflow(dynamic=True)\ndef flow(): use(A)",
         "A = OUT.with_name('.env').exists()" + FLOW,
-        "A = time.time()\n@workflow\ndef flow():\n use(1)\n print(f'since {A}')",
+        "A = time.time() #!\n@workflow\ndef flow():\n use(1)\n print(f'since {A}')",
         "A = time.time() #!\n@workflow\ndef flow(): print(bool([use(A)]))",
-        "def log(text): print(time.ctime(), text)\n@workflow\ndef flow(): log('a'); use(1)",
+        "@at_publish()\ndef log(): print(time.ctime())\n@workflow\ndef flow(): log(); use(1)",
     ],
 )
 def test_only_what_the_graph_depends_on_is_refused(publish, source):
@@ -118,21 +118,14 @@ def test_only_what_the_graph_depends_on_is_refused(publish, source):
 @pytest.mark.parametrize(
     "body",
     [
-        "print(f'{os.getpid()} starts at {time.strftime(\"%T\")}')",
-        "a = time.time()\nb = time.time() - a\nlogging.getLogger().info('%s', round(b, 2))",
-        "name = OUT.with_name(f'{time.time()}.log')\nlogging.FileHandler(name).close()",
+        "a = time.time() #!\nlogging.getLogger().info('%s', a)",
+        "with at_publish(): a = time.time()\nwith at_publish(): print(time.time() - a)",
+        "logging.FileHandler(OUT.with_name('a.log')).close()",
         "OUT.with_name('logs').mkdir(exist_ok=True)",
-        "print(len([use(time.time())])) #!",
-        "print(1); use(time.time()) #!",
-        "a = time.time() #!\nb = a + 1\nprint(a, b)\nuse(b)",
-        "a = time.time() #!\nif a: print(a)",
-        "a = time.time() #!\nprint(len([use(1)]) if a else 0)",
-        "print(a := time.time()) #!\nuse(a)",
-        "global A\nA = time.time() #!",
         "print(OUT.write_text('a')) #!",
     ],
 )
-def test_a_value_that_is_only_logged_is_not_frozen(publish, body):
+def test_logging_is_allowed_but_a_logged_time_needs_at_publish(publish, body):
     source = "@workflow\ndef flow():\n use(0)\n " + body.replace("\n", "\n ")
     lines = enumerate((HEAD + source).splitlines(), 1)
     assert publish(source) == [("daily.py", number) for number, line in lines if "#!" in line]

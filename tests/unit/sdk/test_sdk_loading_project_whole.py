@@ -293,7 +293,7 @@ def test_the_paths_of_a_command_follow_cd(tmp_path: Path, command: str, unsent: 
 
 
 NAMING = """
-from grampus import shell, task, workflow
+from grampus import at_publish, shell, task, workflow
 @task({options})
 def total():
     return {code}
@@ -320,7 +320,7 @@ def w():
         ({"code": "open('data/a.csv', 'w')", "options": "files=['data']"}, "", ""),
         ({"code": "open('data/a.csv', 'w')", "options": "scratch=['*.csv']"}, "", ""),
         ({"code": "open('data/a.csv')", "options": "reads={'d': 'data'}"}, "", ""),
-        ({"code": "at_publish(open('data/a.csv'))"}, "", ""),
+        ({"code": "1\n@at_publish()\ndef read(): open('data/a.csv')"}, "", ""),
         ({"code": "'data/requirements.txt'"}, "", ""),
         ({"code": "open('data/empty/')"}, "", ""),
         ({"code": "{'data': 'other/*.csv', '*.csv': './'}"}, "", ""),

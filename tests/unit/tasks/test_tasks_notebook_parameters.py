@@ -25,9 +25,11 @@ def add(cells: list[str], params: dict[str, int]) -> None:
 @pytest.mark.parametrize(
     ("cells", "said"),
     [
-        (["rows = 2"], "Give that cell the tag `parameters`"),
+        (["rows = 2"], "only in a cell with the tag `parameters`"),
         (["# How many rows\nimport os", "rows: int = 2  # rows"], "cell 2 assigns `rows`"),
         (["day, rows = 1, 2"], "cell 1 assigns `rows`"),
+        (["rows = count()"], "cell 1 assigns `rows`"),
+        (["get_ipython()\nrows = 2"], "cell 1 assigns `rows`"),
         (["rows <- 2"], "cell 1 assigns `rows`"),
         (["#p\nday = 1", "rows = 2"], "cell 2 assigns `rows`"),
         (["#p\nrow = 2"], "did you mean `row`"),
@@ -44,11 +46,9 @@ def test_a_param_without_effect_is_refused(cells: list[str], said: str) -> None:
         ["#p\nrows = 2"],
         ["rows = 1", "#p\nrows = 2", "rows = rows + 1"],
         ["#p\nday = 2", "print(rows)"],
-        ["print(rows)", "rows = 2"],
-        ["rows = int(\n    rows\n)"],
+        ["#p\nrows = 2", "rows = int(rows)"],
         ["rows = globals().get('rows', 2)"],
         ["if 'rows' not in dir():\n    rows = 2"],
-        ["print(f'#{rows}')\nrows = 2"],
     ],
 )
 def test_a_param_that_cells_use_needs_no_tag(

@@ -174,7 +174,7 @@ class SharedState:
                     if self._is_dynamic and not _has(uses, use):  # That call has been made.
                         self._refuse(use.path, use.user)
                     self._watch(writer, uses, use)
-            if not writers and self._snapshot.has_changed(variable, task.footprint):
+            if not writers and self._snapshot.has_changed(variable):
                 text = f"{_WORKFLOW} sets {_show(variable)} and {task.name} reads it"
                 self._refuse(_show(variable), f"{text}, {_NOT_SHARED}. Pass it as an argument")
 

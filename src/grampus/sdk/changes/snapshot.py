@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dis
 import os
 from itertools import islice
 from typing import Any
@@ -39,10 +38,7 @@ class Snapshot:
                     if left and _is_same(left[2], parts[step]):
                         parts[step] = left[1]
 
-    def has_changed(self, variable: Variable, reader: Footprint) -> bool:
-        """Ignores the attributes that the `reader` sets by itself, such as on first use."""
-        methods = [each.steps[-1] for each in reader.methods if each.value is variable.value]
-        own = _assigned_by(type(variable.value), methods)
+    def has_changed(self, variable: Variable) -> bool:
         value: object = variable.namespace
         for step in (variable.name, *known_steps(variable.steps)):
             before = self._before.get(id(value))
@@ -53,8 +49,7 @@ class Snapshot:
                 break
             value = part
         else:
-            changes = (self._changes(v).keys() - (() if at else own) for at, v in walk(value))
-            return id(value) in self._before and any(changes)
+            return id(value) in self._before and any(self._changes(v) for _, v in walk(value))
         return isinstance(value, list | set) and bool(self._changes(value))
 
     def _changes(self, owner: object) -> dict[Any, tuple[object, object]]:
@@ -70,16 +65,6 @@ class Snapshot:
         for owner, _ in self._before.values():
             for step, (old, new) in self._changes(owner).items():
                 _LEFT[id(owner), step] = owner, old, new
-
-
-def _assigned_by(kind: type, methods: list[str | int]) -> set[str]:
-    """Returns the attributes that these methods assign, also through each other."""
-    found = set[str]()
-    for name in methods:
-        if code := getattr(getattr(kind, str(name), None), "__code__", None):
-            methods += [each for each in code.co_names if each not in methods]
-            found.update(x.argval for x in dis.get_instructions(code) if x.opname == "STORE_ATTR")
-    return found
 
 
 def _parts(owner: Any) -> dict[Any, Any]:

@@ -6,7 +6,6 @@ misses, add a warning here.
 
 from __future__ import annotations
 
-import ast
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
@@ -19,7 +18,7 @@ from grampus.sdk.checkout.file_rule import USE_SECRETS, FileRule, hidden_pattern
 from grampus.sdk.checkout.git import find_repository
 from grampus.sdk.checkout.local_output import find_local_output, is_local_dataset
 from grampus.sdk.loading.bundle import pack
-from grampus.sdk.loading.packages import syntax_tree
+from grampus.sdk.loading.unsent_paths import strings_in
 from grampus.system.portable import normal_name, relative_name
 from grampus.system.text_files import display_path
 
@@ -94,8 +93,7 @@ def _named_in_code(folder: Path, packed: set[Path]) -> set[str]:
     present = {each for path in packed for each in (path, *path.parents)}
     found = set()
     for module in (path for path in packed if path.suffix == ".py"):
-        nodes = (node for node in ast.walk(syntax_tree(module)) if isinstance(node, ast.Constant))
-        texts = {node.value for node in nodes if isinstance(node.value, str)}
+        texts = {text for text, _ in strings_in(module)}
         for path in {
             normal_name(f"{base}/{text}")
             for base in (folder, module.parent)

@@ -21,7 +21,7 @@ from grampus.errors import Problem
 from grampus.sdk.checkout.file_rule import FILES_LIMIT, FileRule
 from grampus.sdk.loading.bundle import BUNDLE_LIMIT, list_files
 from grampus.sdk.loading.packages import ModuleLocation, imported_modules
-from grampus.sdk.loading.unsent_paths import UnsentPaths, describe_unsent, paths_in
+from grampus.sdk.loading.unsent_paths import UnsentPaths, describe_unsent, is_at_publish, paths_in
 from grampus.system.portable import relative_name
 from grampus.system.text_files import display_path
 
@@ -130,7 +130,8 @@ class SourceFiles:
                 found.setdefault(name, with_location(problem, self._places))
         for module in modules:
             for text, line in paths_in(module):
-                if name := unsent.find(text, self.folder) or unsent.find(text, module.parent):
+                name = unsent.find(text, self.folder) or unsent.find(text, module.parent)
+                if name and not is_at_publish(module, line):
                     message = f"the code names {describe_unsent(name, exclusion)}"
                     found.setdefault(name, Problem(message, display_path(str(module)), line))
         self.problems += [each for each in found.values() if each not in self.problems]

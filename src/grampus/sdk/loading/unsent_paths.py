@@ -20,15 +20,18 @@ from grampus.domain.credential_files import find_credentials
 from grampus.domain.datasets.options import bundle_path, uses_of
 from grampus.domain.workflow import Workflow
 from grampus.errors import UsageError
+from grampus.sdk.at_publish import GRAPH_FUNCTIONS
 from grampus.sdk.checkout.file_rule import USE_SECRETS, patterns
 from grampus.sdk.checkout.local_output import is_local_dataset
 from grampus.sdk.loading.packages import syntax_tree
+from grampus.sdk.tracing.frozen_values.outline import lines_of, outline_of
 
 #: Matches a text that is a path rather than a word: it has a slash or a suffix.
 PATH = re.compile(r"/|\.\w{1,10}\Z")
 _PATTERN_IN_FOLDER = re.compile(r"(\./)?[^*?/.][^*?/]*/.*[*?]")
-_PACKAGE_LIST = re.compile(r"(requirements|environment)[^/]*\.(txt|ya?ml)\Z")
-_WORKFLOW = re.compile(r"(grampus\.)?workflow\b")
+_PACKAGE_LIST = re.compile(
+    r"(requirements|constraints|environment|conda).*\.(txt|in|ya?ml)\Z|pyproject\.toml\Z|uv\.lock\Z"
+)
 _MAX_MATCHES, _MAX_LENGTH = 100, 500
 
 
@@ -77,37 +80,34 @@ def describe_unsent(name: str, exclusion: str) -> str:
     return f"{name}, which isn't sent to workers. {cure}{secrets}"
 
 
-def paths_in(module: Path) -> tuple[tuple[str, int], ...]:
+def paths_in(module: Path) -> list[tuple[str, int]]:
     """Returns the strings in a Python file that look like paths, each with its line."""
+    found = [
+        (text, line)
+        for text, line in strings_in(module)
+        if len(text) <= _MAX_LENGTH and PATH.search(text) and not _PACKAGE_LIST.search(text)
+    ]
+    return sorted(found, key=itemgetter(1))
+
+
+def is_at_publish(module: Path, line: int) -> bool:
+    """Returns True if only the machine that publishes runs this line."""
+    outline = outline_of(str(module))
+    around = [first for first, each in outline.functions.items() if line in lines_of(each)]
+    innermost = (os.path.abspath(module), max(around, default=0))
+    return line in outline.intended or innermost in GRAPH_FUNCTIONS
+
+
+def strings_in(module: Path) -> tuple[tuple[str, int], ...]:
+    """Returns the strings in a Python file, each with its line."""
     try:
         status = module.stat()
     except OSError:
         return ()
-    return _paths_in(module, status.st_ctime_ns, status.st_size)
+    return _strings_in(module, status.st_ctime_ns, status.st_size)
 
 
 @lru_cache(maxsize=1024)
-def _paths_in(module: Path, changed: int, size: int) -> tuple[tuple[str, int], ...]:
-    found, todo = [], list[ast.AST]([syntax_tree(module)])
-    while todo:
-        node = todo.pop()
-        if isinstance(node, ast.Constant) and isinstance(node.value, str):
-            is_path = len(node.value) <= _MAX_LENGTH and PATH.search(node.value)
-            if is_path and not _PACKAGE_LIST.search(node.value):
-                found.append((node.value, node.lineno))
-        elif not _is_for_publishing(node):
-            todo += ast.iter_child_nodes(node)
-    return tuple(sorted(found, key=itemgetter(1)))
-
-
-def _is_for_publishing(node: ast.AST) -> bool:
-    """Only the machine that publishes reads the files that these name."""
-    match node:
-        case ast.keyword(arg="requires"):
-            return True
-        case ast.Call(func=ast.Name(id="at_publish") | ast.Attribute(attr="at_publish")):
-            return True
-        case ast.FunctionDef(decorator_list=decorators):
-            texts = map(ast.unparse, decorators)
-            return any(_WORKFLOW.match(text) and "dynamic" not in text for text in texts)
-    return False
+def _strings_in(module: Path, changed: int, size: int) -> tuple[tuple[str, int], ...]:
+    nodes = (node for node in ast.walk(syntax_tree(module)) if isinstance(node, ast.Constant))
+    return tuple((node.value, node.lineno) for node in nodes if isinstance(node.value, str))

@@ -7,7 +7,7 @@ param is certainly without effect only if no cell of code contains its name.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 import msgspec
 from msgspec import Struct, field
@@ -17,10 +17,6 @@ from grampus.domain.scalars.suggestions import did_you_mean, few_suggestions
 DEFAULTS, INJECTED = "parameters", "injected-parameters"
 _WORD = re.compile(r"\w+")
 _ASSIGNED = re.compile(r"^(\w+)\s*(?::[^=\n]*)?(?:<-|=(?!=))", re.M)
-_ASSIGNMENT = re.compile(r"(\w+(?:\s*,\s*\w+)*)\s*(?::[^=\n]*)?(?:<-|=(?!=))")
-#: A line, with the indented lines and closing brackets that continue it.
-_STATEMENT = re.compile(r"^.+(?:\n+[ \t)\]}].*)*", re.M)
-_COMMENT = re.compile(r"^\s*#.*|[ \t]#[^'\"\n]*$", re.M)
 #: Code that may read variables whose names it does not contain.
 _COMPUTED_NAMES = re.compile(
     r"\b(?:globals|locals|vars|dir|exec|eval|get_ipython)\s*\(|\b__main__\b"
@@ -66,18 +62,9 @@ def find_misspelled(note: NoteParams, names: Collection[str]) -> Iterator[str]:
             yield f"no cell uses the param `{name}`{hint}"
 
 
-def find_replacing(cells: Mapping[int, str], name: str) -> int | None:
-    """Returns the number of the cell that assigns a param before any code has used it."""
-    for number, source in cells.items():
-        for statement in _STATEMENT.findall(_COMMENT.sub("", source)):
-            if _COMPUTED_NAMES.search(statement):
-                return None
-            if name in _WORD.findall(statement):
-                found = _ASSIGNMENT.match(statement)
-                is_assigned = found is not None and name in _WORD.findall(found[1])
-                is_used = found is None or name in _WORD.findall(statement[found.end() :])
-                return number if is_assigned and not is_used else None
-    return None
+def may_keep_params(source: str) -> bool:
+    """Returns True for code that may ask whether a param is set, before it assigns a default."""
+    return _COMPUTED_NAMES.search(source) is not None
 
 
 class _Cell(Struct):

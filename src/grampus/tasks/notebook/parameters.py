@@ -21,7 +21,7 @@ from grampus.tasks.notebook.param_names import (
     NoteParams,
     assigned_names,
     find_misspelled,
-    find_replacing,
+    may_keep_params,
 )
 from grampus.tasks.notebook.param_values import like_default, read_defaults
 from grampus.tasks.reports.run_warnings import refuse, warn
@@ -61,13 +61,16 @@ def _check_effect(tagged: list[int], note: NoteParams, params: Mapping[str, Any]
         refuse(text)
     for name in note.without_effect(params):
         warn(f"no cell uses the param `{name}`")
-    first = tagged[0] if tagged else 0
-    later = {at + 1: text for at, text in enumerate(note.code) if at >= first and at not in tagged}
-    for name in params:
-        if number := find_replacing(later, name):
+    undeclared = params.keys() - {*note.names, *read_defaults(note.defaults)}
+    for index in range(tagged[0] + 1 if tagged else 0, len(note.code)):
+        source = note.code[index]
+        assigned = set(read_defaults(source))
+        if not may_keep_params(source):
+            assigned.update(assigned_names(source))
+        for name in sorted(undeclared & assigned):
             refuse(
-                f"cell {number} assigns `{name}`, which would replace the param. Give that cell the"
-                f" tag `{DEFAULTS}`"
+                f"cell {index + 1} assigns `{name}`, which would replace the param. Set its default"
+                f" only in a cell with the tag `{DEFAULTS}`"
             )
 
 

@@ -6,9 +6,8 @@ import ast
 import linecache
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
-from functools import cached_property, lru_cache
+from functools import lru_cache
 
-from grampus.sdk.tracing.frozen_values import logged_values
 from grampus.system.syntax import dotted_name
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
@@ -25,19 +24,6 @@ class Outline:
     functions: dict[int, Function] = field(default_factory=dict)
     #: The lines in `at_publish()`.
     intended: set[int] = field(default_factory=set)
-    tree: ast.Module = field(default_factory=lambda: ast.Module([], []))
-
-    @cached_property
-    def logging(self) -> set[int]:
-        """The lines that only log something."""
-        return logged_values.own_lines(self.tree, logged_values.logging_statements(self.tree))
-
-    @cached_property
-    def only_logged(self) -> set[int]:
-        """Those lines, and the ones that prepare their values."""
-        logging = logged_values.logging_statements(self.tree)
-        statements = logged_values.with_their_variables(self.tree, logging)
-        return logged_values.own_lines(self.tree, statements)
 
 
 def outline_of(file: str) -> Outline:
@@ -110,7 +96,7 @@ def _parse(source: str) -> Outline:
         tree = ast.parse(source)
     except (SyntaxError, ValueError, RecursionError):
         return Outline()
-    outline = Outline([each for each in tree.body if not _is_main_block(each)], tree=tree)
+    outline = Outline([each for each in tree.body if not _is_main_block(each)])
     for node in ast.walk(tree):
         if isinstance(node, Function):
             outline.functions[lines_of(node)[0]] = node

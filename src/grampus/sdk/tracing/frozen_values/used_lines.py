@@ -228,10 +228,9 @@ def _outside_lambdas(nodes: list[ast.AST]) -> list[ast.AST]:
 
 
 def _unmarked(nodes: Iterable[ast.AST], file: str) -> list[ast.AST]:
-    """Leaves out the code in `at_publish()`, and logging."""
-    outline = outline_of(file)
-    skipped = outline.intended | outline.logging
-    return [each for each in nodes if getattr(each, "lineno", 0) not in skipped]
+    """Leaves out the code in `at_publish()`."""
+    intended = outline_of(file).intended
+    return [each for each in nodes if getattr(each, "lineno", 0) not in intended]
 
 
 def _source_of(node: ast.ImportFrom, names: Globals) -> Globals:

@@ -31,9 +31,6 @@ from grampus.tasks.effects.own_files import OwnFiles, is_inside
 from grampus.tasks.effects.policy import CONSTANT, GRAPH, Column
 from grampus.tasks.effects.watcher import Watcher
 
-#: These change nothing, so they are harmless if their value is only logged.
-_READINGS = (Kind.CLOCK, Kind.TIMER, Kind.RANDOM, Kind.PROCESS, Kind.MACHINE, Kind.LOAD)
-
 
 class _Recording:
     """Keeps the first effect of each kind and line, unless it is in `at_publish()`."""
@@ -157,7 +154,7 @@ class GraphEffects(_Recording):
             for code, names in (*ran, *self.watcher.profiled_code()):
                 used.add_function(code, names)
             found += used.select(on_import, self._infer(used) if self._import is None else [])
-        found = [x for x in found if counts(x) and not _is_intended(x) and not _is_logged(x)]
+        found = [x for x in found if counts(x) and not _is_intended(x)]
         # A folder gives the graph no value, and a task that misses it fails by itself.
         folders = [each for each in found if each.kind is Kind.FOLDER]
         others = [each for each in found if each.kind is not Kind.FOLDER]
@@ -181,12 +178,6 @@ def _is_intended(effect: Effect) -> bool:
     """Some effects are only found after their `at_publish()` block has ended."""
     places = filter(None, (effect.place, effect.statement))
     return any(each.line in outline_of(each.file).intended for each in places)
-
-
-def _is_logged(effect: Effect) -> bool:
-    if effect.place is None or effect.kind not in _READINGS:
-        return False
-    return effect.place.line in outline_of(effect.place.file).only_logged
 
 
 def _project_of(file: Path) -> Path:
