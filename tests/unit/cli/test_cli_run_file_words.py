@@ -1,4 +1,4 @@
-"""A params file means what it does to PyYAML and `json`, or you get a warning."""
+"""A params file means what it does to PyYAML and `json`, or it is refused."""
 
 import json
 
@@ -28,21 +28,33 @@ def read(tmp_path, capsys):
     return read
 
 
+def refusal(read, *arguments, **options):
+    with pytest.raises(InvalidInput) as raised:
+        read(*arguments, **options)
+    return str(raised.value)
+
+
 @pytest.mark.parametrize(
     "form", ["p: %s", "p: {a: [%s ]}", "p: {%s : 1}", "p: {a: &a {b: %s }, <<: *a}"]
 )
-def test_it_warns_exactly_if_pyyaml_reads_something_else(read, form):
+def test_a_word_is_refused_or_means_what_it_does_to_pyyaml(read, form):
+    accepted = []
     for word in WORDS:
         text = f"\n{form % word}"
-        value, warnings = read(text)
-        assert ("p.yaml:2: p: " in warnings) == (value != repr(yaml.safe_load(text)["p"])), word
+        try:
+            assert read(text) == (repr(yaml.safe_load(text)["p"]), ""), word
+            accepted.append(word)
+        except InvalidInput as error:
+            assert "p.yaml:2: p: " in str(error), word
+    assert {"y", "n", "'no'", "text", "1.2.3", "!!str no"} <= set(accepted)
 
 
-def test_it_warns_exactly_if_json_reads_something_else(read):
-    for word in ("NaN", "Infinity", "-Infinity", "1e999", "1e-3", "1200.0", '"NaN"', '{"0": null}'):
+def test_a_word_is_refused_or_means_what_it_does_to_json(read):
+    for word in ("NaN", "Infinity", "-Infinity", "1e999"):
+        assert "call float()" in refusal(read, f'{{"p": [{word}]}}', name="p.json")
+    for word in ("1e-3", "1200.0", '"NaN"', '{"0": null}'):
         text = f'{{"p": [{word}]}}'
-        value, warnings = read(text, name="p.json")
-        assert ("call float()" in warnings) == (value != repr(json.loads(text)["p"])), word
+        assert read(text, name="p.json") == (repr(json.loads(text)["p"]), "")
 
 
 @pytest.mark.parametrize(
@@ -71,14 +83,9 @@ def test_whole_floats_in_toml_are_ints_too(read):
     assert read("p = [1200.0]", "list", "p.toml", items=INT) == ("[1200]", "")
 
 
-def test_a_doubtful_word_keeps_its_value(read):
-    value, warning = read("p: 010", "int")
-    assert value == "10"
-    assert warning.endswith("Write either 8 or 10\n")
-    value, warnings = read(f"p: [{'no, ' * 12}]")
-    assert value == repr(["no"] * 12)
-    assert warnings.count('Write either false or "no"') == 10
-    assert "2 more" in warnings
+def test_a_doubtful_word_is_refused_with_both_meanings(read):
+    assert refusal(read, "p: 010", "int").endswith("Write either 8 or 10")
+    assert refusal(read, f"p: [{'no, ' * 12}]").count('Write either false or "no"') == 10
 
 
 @pytest.mark.parametrize(
@@ -93,5 +100,5 @@ def test_nothing_is_rounded_or_guessed(read, text, type):
     ("word", "number"),
     [("0o17", 15), ("1_0e3", 10_000.0), ("08", 8), ("-0_9", -9), ("01e2", 100.0)],
 )
-def test_it_warns_about_numbers_that_dvc_reads_but_pyyaml_does_not(read, word, number):
-    assert f'Write either {number} or "{word}"' in read(f"p: {word}")[1]
+def test_it_refuses_numbers_that_dvc_reads_but_pyyaml_does_not(read, word, number):
+    assert f'Write either {number} or "{word}"' in refusal(read, f"p: {word}")
