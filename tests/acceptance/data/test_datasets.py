@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from grampus.errors import InvalidInput
 from grampus.worker.datasets.work_paths import WORK_PATH
 from tests.acceptance.storage.test_disk import disk  # noqa: F401
 from tests.support.fakes.tiny_images import make_podman
@@ -288,6 +289,9 @@ def test_deployed_files_show_through_until_a_task_changes_them(ground):
         assert run_with("", a="1", b="1", c="1") == (["a:1", "b:1", "c:1"], [])
         assert run_with("echo own > raw/a; rm raw/b", a="2", b="2", c="2") == (["a:own", "c:2"], [])
         assert run_with("", a="2", b="2", c="3") == (["a:own", "c:3"], [])
+        with pytest.raises(InvalidInput, match="you have changed data/raw/a, but"):
+            run_with("", a="4", b="4")
+        assert run_with("", b="4") == (["a:own", "b:4"], [])
         seen, (warning,) = run_with("", a="4", b="4")
         assert seen == ["a:own", "b:4"]
         assert "it got data/raw/a from the dataset shop, which hides" in warning

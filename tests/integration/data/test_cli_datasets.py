@@ -325,9 +325,19 @@ def test_publishing_names_unknown_datasets_and_hidden_files(grampus):
     grampus("dataset", "put", "shop", "data")
     write("data", **{"sub/new": b"shows through"})
     assert "own copy" not in apply(report)
-    for cursor in (b"2", b"22"):
+    Path("more.yaml").write_text(report.replace("workflow: r", "workflow: more"))
+    for cursor, files in [(b"2", ["flow.yaml"]), (b"22", ["flow.yaml", "more.yaml"])]:
         write("data", **{"sub/cursor": cursor})
-        assert "dataset shop has its own copy of data/sub/cursor, so" in apply(report)
+        code, _, error = grampus("workflow", "apply", *files)
+        assert code
+        assert "you have changed data/sub/cursor, but" in " ".join(error.split())
+    # A workflow's first version changes nothing, and its later ones may keep that file.
+    more = Path("more.yaml").read_text()
+    for text in (b"1", b"2"):
+        write("data", **{"sub/new": text})
+        assert "dataset shop has its own copy of data/sub/cursor, so" in apply(more)
+    grampus("dataset", "put", "shop", "data")
+    assert "own copy" not in apply(report)
 
 
 def test_a_download_has_the_server_repair_a_damaged_part(node, datasets, monkeypatch):

@@ -17,7 +17,7 @@ from grampus.api.definitions.approvers import check_approvers
 from grampus.api.definitions.atomic import find_blocking_waits
 from grampus.api.definitions.bundle_files import BundleFiles
 from grampus.api.definitions.databases import check_databases
-from grampus.api.definitions.datasets import check_reserved_datasets
+from grampus.api.definitions.datasets import check_hidden_edits, check_reserved_datasets
 from grampus.api.definitions.dated_reads import check_dated_reads
 from grampus.api.definitions.followed_workflows import with_followed_zones
 from grampus.api.definitions.named_rights import check_named
@@ -77,7 +77,11 @@ async def admit(
     if purpose == "publish":
         if refused := await check_dated_reads(backend, [workflow], uploads.rights.visible):
             raise InvalidInput(refused[workflow.name])
-    return workflow, await packed_for_log(backend, workflow)
+    files = BundleFiles(backend)
+    packed = await packed_for_log(backend, workflow, files)
+    if purpose == "publish":
+        await check_hidden_edits(backend, workflow, files)
+    return workflow, packed
 
 
 def read_definition(definition: dict[str, Any]) -> model.Workflow:

@@ -8,6 +8,7 @@ from itertools import islice
 
 from grampus.api.backend import Backend
 from grampus.api.datasets.indexes import read_stored_index
+from grampus.api.definitions.bundle_files import BundleFiles
 from grampus.api.definitions.code import Code, read_code
 from grampus.datasets.entries import CHUNK_BYTES, Entry, digest_of
 from grampus.datasets.index import Index
@@ -33,6 +34,7 @@ from grampus.ledger.reservations.queries import list_reservations
 from grampus.ledger.runs.dataset_flow.ordering import Ordering, plan_ordering
 from grampus.ledger.runs.graph_cache import make_graph
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.story import listed
 from grampus.ledger.services.queries.services import read_service
 
@@ -53,6 +55,45 @@ async def check_reserved_datasets(backend: Backend, workflow: Workflow) -> None:
     ]
     if problems:
         raise InvalidInput(problems)
+
+
+async def check_hidden_edits(backend: Backend, workflow: Workflow, files: BundleFiles) -> None:
+    """Raises InvalidInput if a file has changed since the last version, and no task would notice,
+    because a dataset has its own copy. A seed that stays as it is can be hidden."""
+    if workflow.bundle is None or not has_datasets(workflow):
+        return
+    names = await files.names(workflow.bundle)
+    uses = [(task, use) for task in workflow.tasks for use in uses_of(task)]
+    replaced = {use.dataset for _, use in uses if use.replaces}
+    folders = {(x.dataset, bundle_path(task, x.folder)): (task, x) for task, x in uses}
+    for (name, folder), (task, use) in folders.items():
+        if name in replaced or not any(file.startswith(f"{folder}/") for file in names):
+            continue
+        if edits := await _find_hidden_edits(backend, workflow, name, folder):
+            text = (
+                f"you have changed {listed(edits, _MAX_NAMED)}, but tasks would still get the copy"
+                f" in the dataset {name}. To use yours, run `grampus dataset get {name} FOLDER`,"
+                f" delete that copy, and run `grampus dataset put {name} FOLDER`. To keep the"
+                " dataset's, stop deploying yours"
+            )
+            raise InvalidInput([Problem(text, field=f"tasks.{task.name}.{use.option}")])
+
+
+async def _find_hidden_edits(
+    backend: Backend, workflow: Workflow, dataset: str, folder: str
+) -> list[str]:
+    previous = await backend.reads.query(newest_version, workflow.name)
+    stored = await backend.reads.query(read_version, dataset, None)
+    if not (previous and stored) or previous.bundle == workflow.bundle:
+        return []
+    before = (await read_code(backend, previous.bundle) or Code()).files
+    code = await read_code(backend, workflow.bundle) or Code()
+    changed = {x for x, entry in code.files.items() if x in before and before[x].CRC != entry.CRC}
+    if stored.view.depth is None and any(file.startswith(f"{folder}/") for file in changed):
+        with suppress(Refused):  # The tasks that need a damaged version report it.
+            index = await read_stored_index(backend, stored)
+            return sorted(changed.intersection(_hidden(code, folder, index)))
+    return []
 
 
 async def describe_datasets(backend: Backend, workflow: Workflow) -> list[str]:

@@ -19,6 +19,7 @@ from msgspec import Meta, Raw, Struct
 from grampus.api.backend import Backend
 from grampus.api.definitions.admission import packed_for_log, receive_definition
 from grampus.api.definitions.bundle_files import BundleFiles
+from grampus.api.definitions.datasets import check_hidden_edits
 from grampus.api.definitions.dated_reads import check_dated_reads
 from grampus.api.definitions.file_changes import record_file_changes
 from grampus.api.definitions.followed_workflows import with_zones_together
@@ -248,6 +249,7 @@ async def _member(
 ) -> Member:
     """Returns the command that would publish the definition alone."""
     packed = await packed_for_log(backend, workflow, files)
+    await check_hidden_edits(backend, workflow, files)
     needs = required_apply_version(workflow)
     if workflow.service is None:
         return ApplyWorkflow2(at, workflow.name, needs, packed)
