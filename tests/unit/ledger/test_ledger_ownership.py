@@ -216,3 +216,10 @@ def test_plain_workflows_add_no_statements_for_these_guards():
         return sum(bool(re.search("gone_workflow|paused_by|json_each", x)) for x in statements)
 
     assert count("abcde") == count("a")
+
+
+def test_a_checkout_from_before_a_rename_does_not_bring_the_old_name_back(site):
+    renamed = "workflow: %s\nrenamed_from: %s\ntasks: {a: {shell: x}}"
+    site.deploy(renamed % ("n", "nightly"), prune=False)
+    assert "has renamed nightly to n" in refusal_of(site, in_file(NIGHTLY))
+    assert refusal_of(site, in_file(renamed % ("nightly", "n"))) == ""

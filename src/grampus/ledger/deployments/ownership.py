@@ -19,6 +19,7 @@ from grampus.ledger.publishing.commands import Member, PublishAll
 from grampus.ledger.publishing.handlers import publish_all
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import ApplyWorkflow2
+from grampus.ledger.runs.former_names import find_heir
 from grampus.ledger.services.commands import ApplyService
 from grampus.ledger.subject import Handlers, Subject
 
@@ -40,6 +41,7 @@ def apply_guarded(
     reason = (
         _check_name(tx, member, project, file)
         or _check_old_name(tx, member, project)
+        or _check_stale_name(tx, member, project)
         or (owners or DatasetOwners(tx)).check(member, project)
     )
     if reason:
@@ -85,6 +87,18 @@ def _check_old_name(tx: RunTransaction, member: Member, project: str) -> str:
         f"{old} belongs to the project {owner}, and `renamed_from` would remove it. To try this"
         " file, use `grampus run start FILE --trial`. To move it, run `grampus deploy --take-over`"
         " in its new project"
+    )
+
+
+def _check_stale_name(tx: RunTransaction, member: Member, project: str) -> str:
+    """Both names would be scheduled, and no deployment would pause the old one."""
+    heir = project and find_heir(tx.db, member.name)
+    if not heir or tx.db.value(_OWNER, (heir,)) != project or find_old_name(tx, member) == heir:
+        return ""
+    return (
+        f"the project {project} has renamed {member.name} to {heir}, and this file would run beside"
+        " it. Update your checkout, or use `grampus run start FILE --trial`. To use the old name"
+        " again, run `grampus deploy`"
     )
 
 
