@@ -11,6 +11,7 @@ import pytest
 from playwright.sync_api import Route, expect
 
 from grampus.domain.service import confirmation_advice
+from grampus.server.preflight.rules import refuse
 from tests.browser.conftest import Site, Tabs
 from tests.browser.made_up_api import answer_with, read
 
@@ -245,3 +246,9 @@ def test_a_held_version_shows_its_findings_and_examples(
     expect(panel.get_by_role("cell")).to_have_text(["order-17", MARKUP, "stays", "leaves"])
     expect(page.get_by_role("button", name="Serve anyway")).to_be_visible()
     expect(page.locator(".alert")).to_contain_text("deliberate, click Serve anyway")
+
+    broken = {"rejected": refuse("churn", "it returned NaN").reason}
+    answer_with(page, "services/churn", read(site, "services/churn") | broken)
+    page.reload()
+    expect(page.locator(".alert")).to_contain_text("NaN. To serve it anyway, click Serve anyway")
+    expect(page.get_by_role("button", name="Serve anyway")).to_be_visible()

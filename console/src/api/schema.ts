@@ -3979,6 +3979,8 @@ export interface components {
             };
             /** @default 0 */
             priority: number;
+            /** @default null */
+            project: string | null;
             /** @default false */
             resume: boolean;
             /** @default null */

@@ -105,7 +105,7 @@ export function AfterRejection({ service }: { service: Service }) {
           action: "Retry",
         }}
       />
-      {rejected.includes("If the change is deliberate") && (
+      {rejected.endsWith(" finish`") && (
         <ActionButton
           needs={["operator", name]}
           label="Serve anyway"
