@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import gzip
 import itertools
 import os
 import shutil
 import tempfile
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -141,6 +143,35 @@ def test_files_that_are_scored_by_name_may_be_archived():
         score(f"inbox/partners-{day}.csv")
         os.unlink(f"inbox/partners-{day}.csv")
     assert results() == {"partners-1.csv": 2, "partners-2.csv": 4}
+
+
+def test_a_file_that_was_compressed_is_not_scored_twice():
+    write("in/a.csv", 1)
+    score("in/a.csv")
+    Path("in/a.csv.gz").write_bytes(gzip.compress(Path("in/a.csv").read_bytes()))
+    os.unlink("in/a.csv")
+    with pytest.raises(TaskFailure, match=r"in/a.csv, which is gone"):
+        score("in/a.csv.gz")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_expired"),
+    [
+        ("dt=2026-01-01/eu", "dt=2026-01-02/eu", True),
+        ("year=2026/month=1", "year=2026/month=2", True),
+        ("dt=2026-01-01/eu", "dt=2026-01-01/us", False),
+        ("dt=2026-01-01", "month=2026-01", False),
+        ("bucket=3", "bucket=1", False),
+    ],
+)
+def test_the_results_of_an_expired_day_stay(old, new, is_expired):
+    write(f"in/{old}/a.csv", 1)
+    score("in")
+    shutil.rmtree("in")
+    write(f"in/{new}/a.csv", 2)
+    with nullcontext() if is_expired else pytest.raises(TaskFailure, match="which is gone"):
+        score("in")
+    assert len(results()) == 1 + is_expired
 
 
 def test_of_two_runs_at_once_the_second_does_not_replace_the_first(monkeypatch):

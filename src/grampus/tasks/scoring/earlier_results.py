@@ -65,7 +65,10 @@ def presumed_records(folder: str, piece: Piece, sources: Sources) -> dict[str, R
 def _describe_stale(folder: str, stale: Sequence[tuple[str, str]], sources: Sources) -> str:
     result, source = stale[0]
     more = f" (and {len(stale) - 1:,} more like it)" if len(stale) > 1 else ""
-    cure = "Delete or move such results, or score into a new folder"
+    cure = (
+        "Delete or move such results, or score into a new folder. If the file was only archived,"
+        " name the new files instead of their folder"
+    )
     if sources.is_copy(folder):
         cure = "To start without such results, add `replace: true` to `writes`"
     return (

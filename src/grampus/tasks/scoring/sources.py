@@ -6,6 +6,7 @@ to another path for each attempt, so such a file is named like `flights:day=mond
 
 from __future__ import annotations
 
+import glob
 import hashlib
 import os
 import re
@@ -14,10 +15,12 @@ from functools import cache
 from itertools import takewhile
 
 from grampus.domain.path_patterns import is_matched
+from grampus.tasks.scoring.files import COMPRESSED
 from grampus.tasks.scoring.pieces import Piece
 
 #: The name of a part of a table, as Spark, Dask and pyarrow write it.
 _PART = re.compile(r"(?<=/)part[-.]\d[^/]*\Z")
+_PERIOD = re.compile(r"/(\w+=(?=\d{4}-?\d\d)|(?:year|month|day|hour)=)[^/]+(?=/)")
 
 
 class Sources:
@@ -27,6 +30,8 @@ class Sources:
         paths = (os.path.abspath(os.path.expanduser(each)) for each in patterns)
         # If a shell has expanded the pattern, one part of an export stands for the others.
         self._patterns = {_PART.sub("part[-.][0-9]*", path) for path in paths}
+        # A compressed file has the rows of its original.
+        self._patterns |= {path.removesuffix(end) for path in self._patterns for end in COMPRESSED}
         self._copies = dict(sorted(copies.items(), key=lambda each: -len(each[0])))
         self._stamp = cache(self._read_stamp)
 
@@ -56,7 +61,7 @@ class Sources:
 
     def _is_gone(self, path: str) -> bool:
         is_named = any(is_matched(path, pattern) for pattern in self._patterns)
-        return is_named and not os.path.exists(path)
+        return is_named and not os.path.exists(path) and not _is_expired(path)
 
     def _folder_of(self, path: str) -> str:
         return next((each for each in self._copies if f"{path}/".startswith(f"{each}/")), "")
@@ -70,3 +75,13 @@ class Sources:
                 return hashlib.file_digest(file, "sha256").hexdigest()
         except OSError:
             return ""  # Scoring the file reports that.
+
+
+def _is_expired(path: str) -> bool:
+    """Returns True if a table has dropped the whole period of a file, and has other periods. Those
+    can't have its rows."""
+    return any(
+        not os.path.exists(path[: found.end()])
+        and any(glob.iglob(f"{glob.escape(path[: found.end(1)])}*"))
+        for found in _PERIOD.finditer(path)
+    )
