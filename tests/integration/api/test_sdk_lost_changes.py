@@ -164,3 +164,16 @@ def test_a_cluster_that_is_being_upgraded_gets_a_warning(tmp_path, monkeypatch, 
     (loaded,) = (each for each in load(path) if each.workflow.name == "flow")
     sent = final_form.final_form(None, loaded).workflow
     assert (required_apply_version(sent), len(sent.warnings)) == (version, warnings)
+
+
+@pytest.mark.parametrize(("change", "expected"), [("rows.pop()", "copy of `rows`"), ("pass", "")])
+def test_a_change_counts_although_its_call_raises(refusals_of, change, expected):
+    text = f"@task\ndef half(rows): {change}; raise ValueError\n"
+    body = "rows = load()\ntry: half(rows)\nexcept ValueError: pass\nshow(rows)"
+    check(refusals_of(text + declare("flow", body, True)), expected)
+
+
+def test_a_refusal_names_the_line_of_the_call(tmp_path):
+    with pytest.raises(InvalidInput) as raised:
+        load(write_project(tmp_path, declare("flow", "outside()", False)))
+    assert "checks.py" not in str(raised.value)

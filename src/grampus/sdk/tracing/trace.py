@@ -59,8 +59,8 @@ _MISUSE_LIMIT = 1000
 #: Finds calls and `name=` in the source of a function: the names that its tasks may have.
 _DECLARED = re.compile(r"""\b(\w+)\s*\(|\bname\s*=\s*f?["'](\w+)""")
 _MISSING = re.compile(r"unknown task `(\w+?)(?:_\d+)?`")
-#: The folder of the sdk.
-_SDK = str(Path(__file__).parent.parent)
+#: The folders of the sdk, and of the checks that it shares with tasks.
+_SDK = (str(Path(__file__).parents[1]), str(Path(__file__).parents[2] / "tasks" / "changes"))
 _current: ContextVar[Trace | None] = ContextVar("grampus_trace", default=None)
 #: Matches a template for a value of the run, also by its name in Airflow.
 _RUN_TEMPLATE = re.compile(r"\{\{ ?(ds|ds_nodash|(tick|params)\.[\w.]{1,80}) ?\}\}")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
@@ -12,7 +13,7 @@ from grampus.tasks.cache.hints import hint
 from grampus.tasks.changes.arguments import by_name, watch
 from grampus.tasks.changes.objects import walk
 from grampus.tasks.changes.paths import check_folders, checking_joins
-from grampus.tasks.failure import TaskFailure
+from grampus.tasks.failure import TaskFailure, class_names, one_line, raised_by_user
 from grampus.tasks.signatures.annotations import unwrapped
 from grampus.tasks.values.carried_files import has_unpacked
 
@@ -97,10 +98,12 @@ class Checks:
         try:
             with self.joins(function):
                 result = finish(function(*args, **kwargs))
-        except BaseException:  # The caller may handle it, and go on with the original.
+        except BaseException as error:  # The caller may handle it, and go on with the original.
             self._raise_failure()
             for each in watched:
                 if each.use.is_certain and (text := each.describe_change(None)):
+                    if self._is_guarded and (raised := raised_by_user(error)):
+                        raise _after_change(text, raised) from error
                     self._warn_once(text, each.use.path[:1])
             raise
         self._raise_failure()
@@ -115,3 +118,11 @@ class Checks:
         """The code between a check and here may have caught it."""
         if self._failure is not None:
             raise self._failure from None
+
+
+def _after_change(text: str, error: Exception) -> TaskFailure:
+    """It is retried as `error` would be, because the next attempt gets a new copy."""
+    from grampus.tasks.tracebacks.user_traceback import user_traceback
+
+    sys.stderr.write(user_traceback(error))
+    return TaskFailure(f"{DIFFERS}{text}. Then it raised {one_line(error)}", class_names(error))
