@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+from contextlib import nullcontext
 
 import pytest
 
@@ -44,6 +45,27 @@ def test_ignored_hidden_and_linked_files_stay_here(tmp_path):
     assert sorted(sent.sizes) == ["out/cfg.json", "train.py"]
     with pytest.raises(UsageError, match="matches no file"):
         sent_files.select(folder, ["typo"], [])
+
+
+@pytest.mark.parametrize(
+    ("command", "exclude", "files", "refusal"),
+    [
+        (["cat", "--in=data/a.csv"], [], [], "the command names data/a.csv"),
+        (["sh", "-c", "cat data/*.csv | wc"], [], [], "the command names data/a.csv"),
+        (["python", "read.py"], [], [], "read.py:1 names data/a.csv"),
+        (["python", "read.py"], ["data"], [], ""),
+        (["touch", "data/a.csv"], [], ["data/*"], ""),
+        (["python", "train.py", "data", "data/b.csv"], [], [], ""),
+        (["sh", "-c", "cd sub && cat data/a.csv"], [], [], ""),
+    ],
+)
+def test_a_job_that_names_an_unsent_file_is_refused(tmp_path, command, exclude, files, refusal):
+    write(tmp_path, {".gitignore": "data/", "data/a.csv": "", "train.py": "", "sub/x": ""})
+    write(tmp_path, {"read.py": "open('data/a.csv')"})
+    task = definition.job_task(command, [], [], [], {"files": files or None})
+    sent = sent_files.select(tmp_path, [], exclude)
+    with pytest.raises(UsageError, match=refusal) if refusal else nullcontext():
+        sent.refuse_unsent(command, definition.load_job("job", task, sent, None).workflow)
 
 
 def test_a_folder_that_its_repository_ignores_is_sent(tmp_path):

@@ -227,6 +227,7 @@ def submit(
                 note(f"note: {name} is named after another folder, but {escape(sending)}")
         name = name or definition.job_name(client, root)
         loaded = definition.load_job(name, task, sent, description)
+        sent.refuse_unsent(command, loaded.workflow)
         remarks += [str(x) if isinstance(x, WarningNote) else x.message for x in loaded.notes]
         for remark in (*sent.remarks(command), *remarks):
             note(labeled(escape(remark)))

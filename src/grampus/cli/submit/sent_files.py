@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import subprocess
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -11,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from grampus.domain.credential_files import find_credentials, is_hidden
+from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, UsageError
 from grampus.sdk.checkout.file_rule import (
     FILES_LIMIT,
@@ -24,8 +26,14 @@ from grampus.sdk.checkout.mistyped_patterns import mistyped_patterns
 from grampus.sdk.loading.bundle import PROJECT_LIMIT, is_lfs_pointer, pack
 from grampus.sdk.loading.dag_files import has_airflow_file
 from grampus.sdk.loading.project.file import read_project_file
+from grampus.sdk.loading.shell_words import parts_by_folder, plain_words
+from grampus.sdk.loading.unsent_paths import UnsentPaths, paths_in
 from grampus.system.portable import normal_name
 from grampus.system.project_root import find_root
+
+_USE_SECRETS = (
+    "a password or key, use `grampus secret put NAME`, and submit with --secret VARIABLE=NAME"
+)
 
 
 @dataclass
@@ -40,10 +48,36 @@ class SentFiles:
     withheld: list[str] = field(default_factory=list)
     #: About what `local()` has written.
     notes: list[str] = field(default_factory=list)
+    rule: FileRule | None = None
 
     def summary(self) -> str:
         count, size = len(self.sizes), _size(sum(self.sizes.values()))
         return f"sent {count} file{'s' * (count != 1)} ({size})" if count else "no files were sent"
+
+    def refuse_unsent(self, command: Sequence[str], workflow: Workflow) -> None:
+        """Raises UsageError if the command, or a Python file that it names, names a path that the
+        job wouldn't find, and that isn't excluded on purpose."""
+        if (folder := self.folder) is None or (rule := self.rule) is None:
+            return
+        sent = {folder / x for name in self.sizes for x in (Path(name), *Path(name).parents)}
+        unsent = UnsentPaths(
+            folder, workflow, lambda x: x in sent or rule.is_excluded(x) or rule.is_private(x)
+        )
+        named = []
+        for part, inside in parts_by_folder(shlex.join(command)):
+            base = Path(os.path.normpath(folder / inside))
+            for word in plain_words(part):
+                named.append(("the command", word, base))
+                if word.endswith(".py") and base / word in sent:
+                    found = paths_in(base / word)
+                    named += [(f"{word}:{line}", text, base) for text, line in found]
+        for place, text, base in named:
+            if name := unsent.find(text, base):
+                raise UsageError(
+                    f"{place} names {name}, which isn't sent. If the job reads it, pass --include."
+                    " If it doesn't, pass --exclude, or list it in a .grampusignore"
+                    + (f". For {_USE_SECRETS}" if find_credentials(name) else "")
+                )
 
     def remarks(self, command: Sequence[str]) -> Iterator[str]:
         """Yields what the job may miss."""
@@ -64,10 +98,7 @@ class SentFiles:
         if self.withheld:
             yield f"these hidden files are sent only with --include: {listed(self.withheld)}"
         if any(map(find_credentials, self.withheld)):
-            yield (
-                "for a password or key, use `grampus secret put NAME`, and submit with"
-                " --secret VARIABLE=NAME"
-            )
+            yield f"for {_USE_SECRETS}"
         if absent := sorted(set(absent_paths(self.folder))):
             yield f"the job doesn't get what is missing from this checkout: {listed(absent)}"
         sent = {str(parent) for name in self.sizes for parent in (Path(name), *Path(name).parents)}
@@ -150,10 +181,11 @@ def select(folder: Path | None, include: Sequence[str], exclude: Sequence[str]) 
         of_project = [(root, read_project_file(root, with_dags=has_airflow_file(root)).exclude)]
         if not FileRule(root, of_project).is_excluded(folder):
             excluded = [*of_project, *excluded]
-    found = FileRule(folder, excluded).select(include)
+    rule = FileRule(folder, excluded)
+    found = rule.select(include)
     local = find_local_output(folder / name for name in found.sizes)
     sizes = {name: x for name, x in found.sizes.items() if folder / name not in local.left_out}
-    sent = SentFiles(folder, sizes, found.links, found.withheld, list(local.notes(folder)))
+    sent = SentFiles(folder, sizes, found.links, found.withheld, list(local.notes(folder)), rule)
     # A search that has stopped at the limit may have missed other files.
     _check_limits(
         sent if found.is_complete else SentFiles(folder, found.sizes), is_complete=found.is_complete
