@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import NamedTuple
@@ -226,6 +227,15 @@ def _place_loose_files(layout: Layout, files: list[str], tree: Tree, writer: Wri
             raise UsageError(f"{file} is in no partition. Put it into a folder such as {place}")
         else:
             raise _beside(file, writer)
+
+
+def list_markers(folder: str) -> list[str]:
+    """Returns the markers with content that lie directly in a dataset's folder."""
+    with suppress(OSError), os.scandir(folder) as items:
+        files = (each for each in items if each.is_file(follow_symlinks=False))
+        tree = Tree({each.name: each.stat().st_size for each in files}, ())
+        return sorted(name for name in tree.files if is_hidden(name) and _has_content(name, tree))
+    return []
 
 
 def _has_content(marker: str, tree: Tree) -> bool:

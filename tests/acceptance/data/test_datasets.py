@@ -261,7 +261,10 @@ def test_only_a_success_that_can_be_saved_changes_a_dataset(ground):
         assert client.task(run, "unkept").state == "FAILED"
         [dropped] = (each for each in warnings_of(client, run) if "reader" in each)
         assert "changes to data/new, data/rows were dropped" in dropped
-        assert [each.name for each in client.files(run, "reader").items] == ["state.json"]
+        assert [each.name for each in client.files(run, "reader").items] == [
+            "data/new",
+            "state.json",
+        ]
         assert "`writes`" in dropped
 
         look = {"shell": "ls data; cat data/rows; rm data/*", "writes": shop}

@@ -419,3 +419,14 @@ def test_returned_paths_are_downloaded(ground, returning, tmp_path):
     assert (tmp_path / "each/0/out/empty").is_dir()
     assert sorted(file.read_text() for file in (tmp_path / "both").rglob("reads")) == ["a", "b"]
     assert "exists" in download("both").stderr
+
+
+def test_new_files_that_a_dataset_does_not_take_are_kept(client, run_tasks):
+    write = "mkdir -p t/d=1; echo 1 > t/d=1/rows; echo 7 > t/_cursor; touch t/_SUCCESS"
+    read = "echo 2 >> t/d=1/rows; echo 3 > t/d=1/scores; echo 4 > t/d=1/x.tmp"
+    tasks = {
+        "write": {"shell": write, "writes": {"t/d=1": "t"}},
+        "read": {"shell": read, "reads": {"t/d=1": "t"}, "after": "write", "scratch": ["*.tmp"]},
+    }
+    run = run_tasks(**tasks)
+    assert [kept(client, run, task) for task in tasks] == [["t/_cursor"], ["t/d=1/scores"]]

@@ -10,7 +10,8 @@ import asyncio
 import os
 import re
 import shutil
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+import stat
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
 from pathlib import PurePath
@@ -66,8 +67,10 @@ class FileKeeper:
         ended: Ended,
         set_waiting: Callable[[int, str], None],
         disk: Disk | None = None,
+        unsaved: Sequence[str] = (),
     ) -> None:
-        self._disk = disk
+        """`unsaved` has the new files in the folders of datasets that these don't take."""
+        self._disk, self._unsaved = disk, unsaved
         self._set_waiting = set_waiting
         #: The paths whose content is in its result, relative to its folder.
         self._carried = frozenset[PurePath]()
@@ -131,7 +134,7 @@ class FileKeeper:
         folder, staged = self._folder, self._staged
         self._written = list(islice(self._find_written(), _MAX_WRITTEN_FILES))
         names = [each[len(folder.path) + 1 :] for each in self._written]
-        names = [each for each in names if each != SCRIPT_FILE]
+        names = [each for each in (*names, *self._unsaved) if each != SCRIPT_FILE]
         if self._carried or self._stored:
             names = [each for each in names if not self._is_carried(PurePath(each))]
         self._leftovers = {name: f"{folder.path}/{name}" for name in names}
@@ -147,7 +150,8 @@ class FileKeeper:
         for name in without_dbt_output(folder.path, names):
             with suppress(OSError):
                 path = self._leftovers[name]
-                self._unlisted.append(Extra(name, path, os.lstat(path)))
+                if stat.S_ISREG((status := os.lstat(path)).st_mode):
+                    self._unlisted.append(Extra(name, path, status))
         staged.has_files_folder |= bool(self._unlisted)
 
     def _find_written(self, source: str = "") -> Iterator[str]:

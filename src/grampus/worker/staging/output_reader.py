@@ -215,22 +215,24 @@ class OutputReader:
             read = read.as_failure(losses.pop(0), (OUTPUT_NOT_KEPT,))
         warnings += losses
         read = replace(read, warnings=(*read.warnings, *warnings))
-        if staged.keeps_files or staged.has_written:
-            keeper, upload = (
-                FileKeeper(self._tracking, staged, ended, self._set_waiting, self._transfer.disk),
-                partial(self._upload, staged),
+        upload, committer, unsaved = partial(self._upload, staged), None, []
+        if staged.datasets and has_succeeded and not read.broken:
+            from grampus.worker.staging.datasets.committing import DatasetCommitter
+
+            assert self._datasets is not None
+            committer = DatasetCommitter(
+                self._datasets, self._transfer, staged, upload, self._set_waiting
+            )
+            if record is not None and record.is_guarded and not record.is_job:
+                unsaved = await committer.find_unsaved()
+        if staged.keeps_files or staged.has_written or unsaved:
+            keeper = FileKeeper(
+                self._tracking, staged, ended, self._set_waiting, self._transfer.disk, unsaved
             )
             read = await keeper.keep(
                 read, stream.returned_paths, self._transfer.blobs, upload, stream.stored_paths
             )
-        if staged.datasets and ended.cause == "exit" and ended.exit == 0 and not read.broken:
-            from grampus.worker.staging.datasets.committing import DatasetCommitter
-
-            assert self._datasets is not None
-            upload = partial(self._upload, staged)
-            committer = DatasetCommitter(
-                self._datasets, self._transfer, staged, upload, self._set_waiting
-            )
+        if committer is not None and not read.broken:
             read = await committer.finish(read, ended)
         return read
 

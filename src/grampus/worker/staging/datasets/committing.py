@@ -7,7 +7,7 @@ import os
 from collections.abc import Awaitable, Callable
 from contextlib import nullcontext, suppress
 from functools import partial
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
@@ -15,6 +15,7 @@ from grampus.datasets.blobs import Damaged, Fetch
 from grampus.datasets.commit import Committed, commit
 from grampus.datasets.entries import show_path
 from grampus.datasets.index import Index
+from grampus.datasets.partition_layout import Writer, list_markers
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.options import describe_read_only
 from grampus.domain.datasets.versions import (
@@ -49,6 +50,13 @@ CHECK_INTERVAL_S, _CHECK_TIMEOUT_S = 3600.0, 30.0
 _MAX_PATH = 1_000
 
 
+class _ReaderChanges(NamedTuple):
+    """Paths are relative to the dataset's folder."""
+
+    changed: list[str]
+    added: list[str]
+
+
 class DatasetCommitter:
     """Handles the datasets of one attempt. It can start over in the next process of the worker,
     because the folders stay in place until the attempt is reported."""
@@ -73,6 +81,23 @@ class DatasetCommitter:
         self._with_old_notes: list[tuple[Copy, Loan]] = []
         self._stored: set[str] = set()
         self._partitioned: list[PartitionedChange] = []
+        self._reader_changes: dict[str, _ReaderChanges] = {}
+
+    async def find_unsaved(self) -> list[str]:
+        """Returns the new files in the datasets' folders that no dataset will take, relative to the
+        working directory: those of a reader, and markers beside a writer's partitions."""
+        found = []
+        for copy in self._state.copies.values():
+            loan, names = copy.record.loan, []
+            assert loan is not None
+            if loan.writes and loan.given.partitions is not None:
+                writer = Writer(loan.given.selectors, loan.replaces)
+                if not writer.has_whole_dataset and (folder := loan.locate()):
+                    names = await asyncio.to_thread(list_markers, folder)
+            elif not (loan.writes or copy.record.base or loan.is_read_only):
+                names = (await self._find_changes(copy, loan)).added
+            found += [f"{loan.folder}/{name}" for name in names]
+        return found
 
     async def finish(self, read: ResultRead, ended: Ended) -> ResultRead:
         """Returns a success with its changes, or turns it into a failure."""
@@ -288,20 +313,32 @@ class DatasetCommitter:
                 await self._transfer.disk.make_room_after(error)
             await asyncio.sleep(next(delays))
 
-    async def _check_reader(self, copy: Copy, loan: Loan) -> None:
-        thread, changed = CopyThread(copy, self._set_waiting), [f"{loan.folder}/"]
+    async def _find_changes(self, copy: Copy, loan: Loan) -> _ReaderChanges:
+        if loan.folder not in self._reader_changes:
+            self._reader_changes[loan.folder] = await self._compare(copy, loan)
+        return self._reader_changes[loan.folder]
+
+    async def _compare(self, copy: Copy, loan: Loan) -> _ReaderChanges:
+        thread = CopyThread(copy, self._set_waiting)
+
+        def work(folder: str) -> _ReaderChanges:
+            opened = self._open(loan, thread)
+            names = find_changes(folder, opened, copy.saved_ns(), thread.progress)
+            old = {show_path(entry.path) for entry in opened.files} if names else set()
+            return _ReaderChanges(names, [name for name in names if name not in old])
+
         if (folder := loan.locate()) is not None:
             try:
-                names = await thread.run(
-                    lambda: find_changes(
-                        folder, self._open(loan, thread), copy.saved_ns(), thread.progress
-                    )
-                )
-                changed = [f"{loan.folder}/{name}" for name in names]
+                return await thread.run(partial(work, folder))
             except (UsageError, TooLarge):
                 pass  # It has added something that no version can have.
             except (Damaged, GrampusError, OSError):
-                return  # Its result is good, whatever has become of the version since.
+                # Its result is good, whatever has become of the version since.
+                return _ReaderChanges([], [])
+        return _ReaderChanges([""], [])
+
+    async def _check_reader(self, copy: Copy, loan: Loan) -> None:
+        changed = [f"{loan.folder}/{x}" for x in (await self._find_changes(copy, loan)).changed]
         if changed and loan.is_read_only:
             files = name_files(changed, self._mask)
             raise TaskFailure(describe_read_only(loan.given.dataset, files))
