@@ -245,7 +245,7 @@ def test_deploy_remarks_on_no_file_of_init_and_leads_from_a_dotenv_to_secrets(gr
     Path(".mine").touch()
     assert "names them: .mine\n" in grampus("deploy --dry-run")
     Path(".env.prod").touch()
-    assert "`grampus secret put NAME`" in grampus("deploy --dry-run")
+    assert "`grampus secret put NAME`" in grampus("deploy --dry-run", 2)
 
 
 def test_git_ignores_a_dotenv_file_and_reading_it_leads_to_secrets(grampus):
@@ -254,7 +254,7 @@ def test_git_ignores_a_dotenv_file_and_reading_it_leads_to_secrets(grampus):
     assert "note:" not in grampus("deploy --dry-run")
     read = "import pathlib\nfor file in pathlib.Path().glob('.env'): file.read_text()\n"
     edit("workflows/orders.py", "from datetime", f"{read}from datetime")
-    assert "`grampus secret put NAME`" in grampus("deploy --dry-run")
+    assert "`grampus secret put NAME`" in grampus("deploy --dry-run", 2)
 
 
 def test_a_repository_that_git_distrusts_is_not_deployed(grampus, monkeypatch):
