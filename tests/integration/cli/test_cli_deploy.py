@@ -245,7 +245,7 @@ def test_deploy_remarks_on_no_file_of_init_and_leads_from_a_dotenv_to_secrets(gr
     Path(".mine").touch()
     assert "names them: .mine\n" in grampus("deploy --dry-run")
     Path(".env.prod").touch()
-    assert "`grampus secret put NAME`" in grampus("deploy --dry-run", 2)
+    assert "`grampus secret put NAME`" in grampus("deploy --dry-run")
 
 
 def test_git_ignores_a_dotenv_file_and_reading_it_leads_to_secrets(grampus):
