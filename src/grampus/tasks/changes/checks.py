@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
@@ -122,7 +121,7 @@ class Checks:
 
 def _after_change(text: str, error: Exception) -> TaskFailure:
     """It is retried as `error` would be, because the next attempt gets a new copy."""
-    from grampus.tasks.tracebacks.user_traceback import user_traceback
+    import traceback
 
-    sys.stderr.write(user_traceback(error))
+    traceback.print_exception(error)
     return TaskFailure(f"{DIFFERS}{text}. Then it raised {one_line(error)}", class_names(error))
