@@ -352,6 +352,7 @@ class AssignmentBuilder:
                 splits_columns=self._splits_columns(task, order.index),
                 holds_leftovers=run.is_trial,
                 later_uses=later_uses,
+                later_files=self._later_uses.find_files(workflow, run.version, task),
                 datasets=datasets,
                 dataset_warnings=dataset_warnings,
                 home=home,

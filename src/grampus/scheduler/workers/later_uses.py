@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from grampus.domain.flow.elements import element_number
+from grampus.domain.later_files import find_later_files
 from grampus.domain.later_uses import find_later_uses
 from grampus.domain.run import Value
 from grampus.domain.values.later_use import decode_uses, uses_for_call
@@ -29,6 +30,16 @@ class LaterUses:
         self._queries = queries
         self._of_params: dict[str, bytes] = {}
         self._of_tasks: dict[tuple[str, int, bytes], dict[str, bytes]] = {}
+        self._files: dict[tuple[str, int], dict[str, dict[str, str]]] = {}
+
+    def find_files(self, workflow: Workflow, version: int, task: Task) -> dict[str, str]:
+        """Returns `Invocation.later_files`."""
+        key = workflow.name, version
+        if key not in self._files:
+            if len(self._files) >= _MAX_CACHED:
+                self._files.clear()
+            self._files[key] = find_later_files(workflow) if workflow.bundle else {}
+        return self._files[key].get(task.name, {})
 
     def find(self, run: str, version: int, graph: Graph, index: int) -> bytes:
         """Returns `Invocation.later_uses` for a task or element."""

@@ -7,6 +7,7 @@ is deleted with the run.
 from __future__ import annotations
 
 import asyncio
+import filecmp
 import os
 import re
 import shutil
@@ -210,6 +211,7 @@ class FileKeeper:
         if has_succeeded:
             scratch = self._tracking.scratch_folder(staged.stem)
             changes = list(map(self._mask, _changes_to_inputs(scratch)))
+            changes += self._changes_to_sent_files(packed)
             if changes and staged.invocation is not None and staged.invocation.is_guarded:
                 loss = loss or DIFFERS + changes.pop()
             warnings += changes
@@ -229,6 +231,24 @@ class FileKeeper:
         elif loss:
             warnings.insert(0, loss)
         return replace(read, warnings=(*warnings, *read.warnings))
+
+    def _changes_to_sent_files(self, packed: Packed) -> list[str]:
+        """Describes the first unlisted file of which a later task would read the old content."""
+        invocation, source = self._staged.invocation, self._staged.source
+        if invocation is None or not source or not packed.unlisted_paths:
+            return []
+        for name, user in invocation.later_files.items():
+            path = f"{self._folder.path}/{name}"
+            with suppress(OSError):
+                if path in packed.unlisted_paths and not filecmp.cmp(
+                    path, f"{source}/{name}", False
+                ):
+                    return [
+                        f"it changed its copy of {name}, but `{user}` gets the one that you"
+                        " published. Pass the file on, as a returned Path or with `files`. If that"
+                        " task doesn't read it, list it in `scratch` or `files`"
+                    ]
+        return []
 
     def _may_defer(self) -> bool:
         """A deferred Airflow task resumes in another folder, where it may miss its files."""
