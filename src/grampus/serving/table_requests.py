@@ -12,7 +12,7 @@ from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.serving.refusal import Refusal
 from grampus.serving.request_body import Body
 from grampus.serving.tensors import from_json
-from grampus.tasks.models.guard import is_guarded
+from grampus.tasks.guard import is_guarded
 from grampus.tasks.models.table_model import (
     BOOLEANS,
     DECLARE_TYPES,

@@ -37,8 +37,6 @@ SWEEP_TAG = "grampus.sweep_params"
 #: because only variables with this prefix can differ between the forks or attempts of a process.
 OFFER_VARIABLE = "GRAMPUS_MLFLOW"
 URI_VARIABLE = "MLFLOW_TRACKING_URI"
-#: Tells the relay of an attempt that isn't guarded to only warn of names that MLflow refuses.
-UNCHECKED_VARIABLE = "GRAMPUS_MLFLOW_UNCHECKED"
 
 
 def client_variables(uri: str) -> dict[str, str]:

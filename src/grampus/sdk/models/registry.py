@@ -136,7 +136,7 @@ class Models:
         """
         from grampus.sdk.models.formats.adapter_base import check_base, read_name
         from grampus.sdk.models.prepare import LibraryOptions, prepare
-        from grampus.tasks.models.guard import is_guarded
+        from grampus.tasks.guard import is_guarded
 
         _check_names(name, alias)
         with (

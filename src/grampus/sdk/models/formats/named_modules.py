@@ -13,7 +13,7 @@ from grampus.sdk.loading.packages import find_module
 from grampus.sdk.models.formats.mlflow_folder import MLMODEL
 from grampus.sdk.models.formats.pickle_file import PickleFacts, read_pickle_facts
 from grampus.sdk.models.formats.skops_file import SKOPS, read_skops_facts
-from grampus.tasks.models.guard import is_guarded
+from grampus.tasks.guard import is_guarded
 from grampus.tasks.models.pickle_bytes import read_blocks
 
 #: An import before protocol 4, which PyTorch still uses.

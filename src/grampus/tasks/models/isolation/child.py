@@ -18,7 +18,7 @@ from multiprocessing import AuthenticationError
 from multiprocessing.connection import Connection, Listener
 from typing import Any
 
-from grampus.tasks.models.guard import is_guarded
+from grampus.tasks.guard import is_guarded
 from grampus.tasks.models.isolation.draws import Borrower, Loan
 from grampus.tasks.models.isolation.generators import States
 from grampus.tasks.models.isolation.messages import (

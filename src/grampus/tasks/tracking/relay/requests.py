@@ -20,9 +20,9 @@ from grampus.domain.tracking.mlflow_address import (
     LEFT_OPEN_TAG,
     RESUME_KEY_TAG,
     RESUMED_TAG,
-    UNCHECKED_VARIABLE,
     attempt_name,
 )
+from grampus.tasks.guard import is_guarded
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.reports.run_warnings import append_warning
 from grampus.tasks.tracking.metric_writer import MetricWriter, may_resume
@@ -251,7 +251,7 @@ class TaskRelay(WorkflowRelay):
                 self._ended_unaware.append(run)
 
     def _log(self, run: str, batch: Fields) -> None:
-        if UNCHECKED_VARIABLE not in os.environ:
+        if is_guarded():
             check_batch(batch)
         self.outbox.make_room()
         earlier, points = self._earlier.get(run), batch.get("metrics", ())

@@ -23,7 +23,6 @@ from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.spark import bare_submit_warning
 from grampus.domain.tracking.mlflow_address import (
     OFFER_VARIABLE,
-    UNCHECKED_VARIABLE,
     URI_VARIABLE,
     client_variables,
 )
@@ -363,8 +362,6 @@ class LaunchSteps:
     def _add_mlflow(self, attempt: _Attempt, process: Process) -> Process:
         if attempt.staged.has_secrets and process.spec is None:
             process.env[SECRETS_VARIABLE] = msgspec.json.encode(attempt.invocation.secrets).decode()
-        if not attempt.invocation.is_guarded:
-            process.env[UNCHECKED_VARIABLE] = "1"
         argv = mlflow_launch.argv(attempt.shown, process.argv)
         return replace(process, argv=argv, why_no_fork="it sets `mlflow`")
 
