@@ -97,7 +97,7 @@ OPTION_SECTIONS = {
         " --env --secret --cwd --spark",
         "Resources": "--gpu --gpu-type --gpu-memory --cpu --memory --max-memory --no-enforce"
         " --nodes --engine --label --group --slots --pool --priority",
-        "Datasets": "--reads --read-only --writes",
+        "Datasets": "--reads --read-only --writes --shared",
         "Results": "--mlflow --files --max-kept",
         "Failures and restarts": "--retry --timeout --stall --grace --checkpoints --resume"
         " --preemptible --lease --max-lost",
