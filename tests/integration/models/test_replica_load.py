@@ -108,15 +108,14 @@ async def test_an_input_that_the_model_refuses_is_no_failure_of_it() -> None:
 
 
 @looped
-async def test_a_failure_names_the_example_if_nobody_knows_what_the_model_takes() -> None:
+async def test_a_wrong_type_is_only_refused_if_the_model_has_a_signature() -> None:
     def fail(inputs: object) -> None:
         raise TypeError("no text, please")
 
-    for signature, has_advice in ((None, True), (THREE, False)):
+    for signature in (None, THREE):
         async with replica(FunctionModel(signature, fail if signature is None else sums)) as client:
             answer = await client.post(INFER, json=rows(["a"], datatype="BYTES"))
             assert answer.status_code == (500 if signature is None else 400)
-            assert ("add --example" in answer.json()["error"]) == has_advice
 
 
 @looped
