@@ -6,8 +6,6 @@ from contextlib import ContextDecorator
 
 #: An entry for each block that is running. The threads that a block starts belong to it too.
 OPEN_BLOCKS: list[None] = []
-#: The file and the first line of each workflow function that isn't dynamic.
-GRAPH_FUNCTIONS: set[tuple[str, int]] = set()
 
 
 class PublishBlock(ContextDecorator):

@@ -26,12 +26,12 @@ from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.templates.references import ITEM
 from grampus.domain.workflow import Param, Schema, StartWorkflow, Workflow
 from grampus.errors import Problem, UsageError
-from grampus.sdk.at_publish import GRAPH_FUNCTIONS
 from grampus.sdk.declarations.start import call_workflow, returned_task, start
 from grampus.sdk.declarations.timing import Timing
 from grampus.sdk.declarations.timing import cron as cron  # Programs import these from this module.
 from grampus.sdk.declarations.timing import every as every
 from grampus.sdk.declare import Duration, first_line
+from grampus.sdk.declared_workflows import remember
 from grampus.sdk.dynamic.current import current_caller, submit
 from grampus.sdk.dynamic.futures import Future
 from grampus.sdk.loop_variables import LoopVariables
@@ -125,8 +125,7 @@ class WorkflowFunction(HasTarget):
         functools.update_wrapper(self, function)
         self._loop = LoopVariables(function)
         self._declared_at = _running_statement()
-        if not options.get("dynamic"):
-            GRAPH_FUNCTIONS.add((os.path.abspath(self.source), function.__code__.co_firstlineno))
+        remember(function, self._options)
 
     @property
     def name(self) -> str:

@@ -303,6 +303,15 @@ def w():
     assert "data/a.csv"  # Only publishing runs this.
     shell("cat {word}", name="cat")
 """
+OTHER = """
+@task
+def read():
+    open({1!r})
+
+@workflow(include=[{0!r}])
+def other():
+    read()
+"""
 
 
 @pytest.mark.parametrize("is_project", [True, False])
@@ -321,6 +330,9 @@ def w():
         ({"code": "open('data/a.csv', 'w')", "options": "scratch=['*.csv']"}, "", ""),
         ({"code": "open('data/a.csv')", "options": "reads={'d': 'data'}"}, "", ""),
         ({"code": "1\n@at_publish()\ndef read(): open('data/a.csv')"}, "", ""),
+        ({"code": f"1\n{OTHER.format('data/a.csv', 'data/a.csv')}"}, "", ""),
+        ({"code": f"1\n{OTHER.format('data/*.csv', 'data/')}"}, "", ""),
+        ({"code": f"1\n{OTHER.format('data/a.csv', '.env')}"}, "", ".env"),
         ({"code": "'data/requirements.txt'"}, "", ""),
         ({"code": "open('data/empty/')"}, "", ""),
         ({"code": "{'data': 'other/*.csv', '*.csv': './'}"}, "", ""),

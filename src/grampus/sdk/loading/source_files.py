@@ -9,7 +9,7 @@ finds the files that a workflow names.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from pathlib import Path
 
 from msgspec import Struct
@@ -21,7 +21,13 @@ from grampus.errors import Problem
 from grampus.sdk.checkout.file_rule import FILES_LIMIT, FileRule
 from grampus.sdk.loading.bundle import BUNDLE_LIMIT, list_files
 from grampus.sdk.loading.packages import ModuleLocation, imported_modules
-from grampus.sdk.loading.unsent_paths import UnsentPaths, describe_unsent, is_at_publish, paths_in
+from grampus.sdk.loading.unsent_paths import (
+    UnsentPaths,
+    describe_unsent,
+    included_by,
+    is_at_publish,
+    paths_in,
+)
 from grampus.system.portable import relative_name
 from grampus.system.text_files import display_path
 
@@ -116,7 +122,7 @@ class SourceFiles:
         self,
         unsent: UnsentPaths,
         named: Iterable[tuple[str, Path]],
-        modules: Iterable[Path],
+        modules: Collection[Path],
         exclusion: str,
     ) -> None:
         found: dict[str, Problem] = {}
@@ -128,10 +134,14 @@ class SourceFiles:
                     message += f" list it in {exclusion}"
                 problem = Problem(message, field=self._likely.get((text, base)))
                 found.setdefault(name, with_location(problem, self._places))
+        included = included_by(modules)
         for module in modules:
             for text, line in paths_in(module):
                 name = unsent.find(text, self.folder) or unsent.find(text, module.parent)
-                if name and not is_at_publish(module, line):
+                if not name or is_at_publish(module, line):
+                    continue
+                path = Path(os.path.abspath(self.folder / name))
+                if not any(path.is_relative_to(x) or x.is_relative_to(path) for x in included):
                     message = f"the code names {describe_unsent(name, exclusion)}"
                     found.setdefault(name, Problem(message, display_path(str(module)), line))
         self.problems += [each for each in found.values() if each not in self.problems]

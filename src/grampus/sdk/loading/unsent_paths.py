@@ -10,7 +10,7 @@ import ast
 import glob
 import os
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
 from itertools import islice
 from operator import itemgetter
@@ -20,9 +20,9 @@ from grampus.domain.credential_files import find_credentials
 from grampus.domain.datasets.options import bundle_path, uses_of
 from grampus.domain.workflow import Workflow
 from grampus.errors import UsageError
-from grampus.sdk.at_publish import GRAPH_FUNCTIONS
 from grampus.sdk.checkout.file_rule import USE_SECRETS, patterns
 from grampus.sdk.checkout.local_output import is_local_dataset
+from grampus.sdk.declared_workflows import declared_in
 from grampus.sdk.loading.packages import syntax_tree
 from grampus.sdk.tracing.frozen_values.outline import lines_of, outline_of
 
@@ -94,8 +94,21 @@ def is_at_publish(module: Path, line: int) -> bool:
     """Returns True if only the machine that publishes runs this line."""
     outline = outline_of(str(module))
     around = [first for first, each in outline.functions.items() if line in lines_of(each)]
-    innermost = (os.path.abspath(module), max(around, default=0))
-    return line in outline.intended or innermost in GRAPH_FUNCTIONS
+    graphs = (each for each, options in declared_in(module) if not options.get("dynamic"))
+    starts = {each.__code__.co_firstlineno for each in graphs}
+    return line in outline.intended or max(around, default=0) in starts
+
+
+def included_by(modules: Iterable[Path]) -> set[Path]:
+    """Returns what the workflows of these files include. They share code, but only some of them
+    may need each file."""
+    return {
+        Path(os.path.abspath(module.parent / name))
+        for module in modules
+        for _, options in declared_in(module)
+        for pattern in options.get("include") or ()
+        for name in glob.iglob(str(pattern), root_dir=module.parent, recursive=True)
+    }
 
 
 def strings_in(module: Path) -> tuple[tuple[str, int], ...]:
