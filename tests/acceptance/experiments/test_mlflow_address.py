@@ -479,7 +479,7 @@ http.post("runs/log-metric", json=point).raise_for_status()
 """
 
 
-PLAIN = """
+WITHOUT_OPTION = """
 import os, time
 from grampus import task, workflow
 
@@ -512,7 +512,7 @@ def plain():
 
 def test_a_task_without_the_option_reaches_the_experiment_even_after_a_restart(tmp_path):
     ground = Ground(tmp_path)
-    flow = ground.write("plain.py", PLAIN.format(folder=tmp_path))
+    flow = ground.write("plain.py", WITHOUT_OPTION.format(folder=tmp_path))
     try:
         (node := ground.start()).ready()
         ground.wait_for_version()
@@ -528,7 +528,7 @@ def test_a_task_without_the_option_reaches_the_experiment_even_after_a_restart(t
             found = search(ground, "plain")
             assert sorted(each["metrics"]["n"] for each in found) == [1, 2, 3]
             assert {each["tags"]["grampus.run"] for each in found} == {run.id}
-            assert "horse" not in str(found)
+            assert "battery" not in str(found)  # MLflow's random names include a horse.
             assert client.result(run, "elsewhere") == "http://127.0.0.1:1"
             uri = next(iter(client.logs(run, "step", stream="stdout"))).text.split()[0]
             assert run.id not in uri

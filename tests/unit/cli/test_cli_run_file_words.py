@@ -38,15 +38,15 @@ def refusal(read, *arguments, **options):
     "form", ["p: %s", "p: {a: [%s ]}", "p: {%s : 1}", "p: {a: &a {b: %s }, <<: *a}"]
 )
 def test_a_word_is_refused_or_means_what_it_does_to_pyyaml(read, form):
-    accepted = []
+    refused = {}
     for word in WORDS:
         text = f"\n{form % word}"
         try:
             assert read(text) == (repr(yaml.safe_load(text)["p"]), ""), word
-            accepted.append(word)
         except InvalidInput as error:
-            assert "p.yaml:2: p: " in str(error), word
-    assert {"y", "n", "'no'", "text", "1.2.3", "!!str no"} <= set(accepted)
+            refused[word] = str(error)
+    assert all("p.yaml:2: p: " in each for each in refused.values())
+    assert {"y", "n", "'no'", "text", "1.2.3", "!!str no"}.isdisjoint(refused)
 
 
 def test_a_word_is_refused_or_means_what_it_does_to_json(read):
