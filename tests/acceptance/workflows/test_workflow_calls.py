@@ -302,7 +302,7 @@ import os
 from typing import NamedTuple
 from grampus import task, workflow
 
-TRIES = {}
+TRIES, KNOWN = {}, {}
 
 class Outputs(NamedTuple):
     model: str
@@ -323,7 +323,7 @@ def counts():
 @task(retry=1)
 def merely_fails():
     found = {}
-    found["a"] = TRIES["a"]
+    found["a"] = KNOWN["a"]
 
 @task
 def train() -> Outputs:
