@@ -227,13 +227,14 @@ def test_the_working_directory_changes_only_the_paths_in_messages(write, monkeyp
     assert os.path.samefile(".", root / here)
 
 
-@pytest.mark.parametrize(
-    ("up", "lines"), [("parents[1]", [5]), ("resolve().parent.parent", [5]), ("parent", [])]
-)
-def test_a_path_above_a_single_file_gets_a_warning(tmp_path, up, lines):
-    (tmp_path / "a.py").write_text(python("a", "from pathlib import Path", f"Path(__file__).{up}"))
-    notes = load(tmp_path / "a.py")[0].notes
-    assert [note.line for note in notes if "folders above" in note.message] == lines
+@pytest.mark.parametrize("up", ["parents[1]", "resolve().parent.parent"])
+def test_a_path_above_a_single_file_is_refused(tmp_path, up):
+    file = tmp_path / "a.py"
+    file.write_text(python("a", "from pathlib import Path", "Path(__file__).parent"))
+    assert not load(file)[0].notes
+    file.write_text(python("a", "from pathlib import Path", f"Path(__file__).{up}"))
+    with pytest.raises(InvalidInput, match=r"`__file__` \(a.py:5\) that leads outside"):
+        load(file)
 
 
 @pytest.mark.parametrize(
