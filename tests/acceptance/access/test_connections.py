@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import importlib
 import json
-import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -100,7 +99,6 @@ def test_a_workflow_reads_its_secrets_and_connections(
         assert {**found, "http": found["http"]["body"]} == expected
 
         monkeypatch.syspath_prepend(tmp_path)
-        monkeypatch.delitem(sys.modules, "reads", raising=False)
         local = importlib.import_module("reads").reads.local(
             secrets={"crm_token": TOKEN},
             connections={"warehouse": database, "crm": {"url": url, "header": HEADER}},

@@ -37,6 +37,7 @@ def looking():
 
 def test_the_first_user_hides_the_data_unless_the_setting_is_off(tmp_path):
     ground = Ground(tmp_path)
+    ground.write(".grampusignore", "data\nstate")  # The node's folders lie beside the code.
 
     def look(client):
         run = client.start(ground.write("looking.py", FLOW)).id

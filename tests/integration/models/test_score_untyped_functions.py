@@ -52,7 +52,7 @@ def test_numbers_that_become_text_are_refused(tmp_path, code, a, b):
     ("name", "code", "expected"),
     [
         ("cleans", "pd.Series(pd.to_numeric(a, errors='coerce')).fillna(0) * 2", ["1000", "0"]),
-        ("reads", "[each.lower() for each in a]", ["500", "a/5"]),
+        ("lowers", "[each.lower() for each in a]", ["500", "a/5"]),
     ],
 )
 def test_a_model_that_expects_text_among_numbers_gets_it(tmp_path, name, code, expected):
