@@ -25,12 +25,12 @@ PARAMS = (
 
 class ProjectFileRequest(Request):
     project: str | None = Field(
-        None,
+        default=None,
         pattern=SOURCE_NAME,
         description="The project that declares it. What a project has deployed can only be replaced"
         " from the same project and `file`. Send both only if the source `is_guarded`.",
     )
-    file: str = Field("", max_length=1024, description="Its path in that project.")
+    file: str = Field(default="", max_length=1024, description="Its path in that project.")
 
 
 class WorkflowRequest(ProjectFileRequest):
