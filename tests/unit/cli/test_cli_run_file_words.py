@@ -6,6 +6,8 @@ import pytest
 import yaml
 
 from grampus.cli.run.arguments import given_params, values_for
+from grampus.cli.run.file_words import resolve_words
+from grampus.domain.schedules.schedule_params import convert_value
 from grampus.domain.workflow import Param, Schema, Workflow
 from grampus.errors import InvalidInput
 
@@ -37,16 +39,16 @@ def refusal(read, *arguments, **options):
 @pytest.mark.parametrize(
     "form", ["p: %s", "p: {a: [%s ]}", "p: {%s : 1}", "p: {a: &a {b: %s }, <<: *a}"]
 )
-def test_a_word_is_refused_or_means_what_it_does_to_pyyaml(read, form):
-    refused = {}
+def test_a_word_is_refused_exactly_if_pyyaml_reads_something_else(read, tmp_path, form):
+    param, file = Param("p", "json"), tmp_path / "p.yaml"
     for word in WORDS:
-        text = f"\n{form % word}"
-        try:
-            assert read(text) == (repr(yaml.safe_load(text)["p"]), ""), word
-        except InvalidInput as error:
-            refused[word] = str(error)
-    assert all("p.yaml:2: p: " in each for each in refused.values())
-    assert {"y", "n", "'no'", "text", "1.2.3", "!!str no"}.isdisjoint(refused)
+        file.write_text(text := f"\n{form % word}")
+        given = given_params([], [str(file)])["p"].value
+        ours = repr(convert_value(param, resolve_words(param, given, lambda *_: None)))
+        if ours == repr(yaml.safe_load(text)["p"]):
+            assert read(text) == (ours, ""), word
+        else:
+            assert "p.yaml:2: p: " in refusal(read, text), word
 
 
 def test_a_word_is_refused_or_means_what_it_does_to_json(read):
