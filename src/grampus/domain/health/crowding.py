@@ -69,11 +69,16 @@ def judge_usage(usage: Usage, node: str = "") -> Iterator[Condition]:
     yield Condition(f"many_{usage.what}", node, cause, _REMEDIES[usage.what], "warning")
 
 
+def name_workflows(workflows: Sequence[str]) -> str:
+    names = ", ".join(workflows[:MAX_NAMED])
+    if len(workflows) > MAX_NAMED:
+        names += f" and {len(workflows) - MAX_NAMED} more"
+    return names
+
+
 def judge_open_keys(workflows: Sequence[str]) -> Iterator[Condition]:
     if workflows:
-        names = ", ".join(workflows[:MAX_NAMED])
-        if len(workflows) > MAX_NAMED:
-            names += f" and {len(workflows) - MAX_NAMED} more"
+        names = name_workflows(workflows)
         yield Condition(
             "open_keys",
             "",

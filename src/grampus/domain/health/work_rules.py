@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.domain.health.condition import Condition
-from grampus.domain.health.crowding import MAX_NAMED
+from grampus.domain.health.crowding import name_workflows
 from grampus.domain.health.settings import MISPLACED_SETTING
 from grampus.domain.scalars.size import describe_size
 from grampus.domain.schedules.schedule_names import workflow_of
@@ -179,9 +179,7 @@ def judge_exposed(services: Sequence[str]) -> Iterator[Condition]:
 
 def judge_unguarded(workflows: Sequence[str]) -> Iterator[Condition]:
     if workflows:
-        names = ", ".join(workflows[:MAX_NAMED])
-        if len(workflows) > MAX_NAMED:
-            names += f" and {len(workflows) - MAX_NAMED} more"
+        names = name_workflows(workflows)
         yield Condition(
             "only_warns",
             "",

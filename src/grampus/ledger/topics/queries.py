@@ -12,11 +12,9 @@ from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.workflow import Param, Schedule
 from grampus.errors import Compacted
 from grampus.ledger.apply_versions import (
-    GUARD_VERSION,
     HELD_USER_VERSION,
 )
 from grampus.ledger.runs.apply.workflows.kept_ticks import find_event
-from grampus.ledger.runs.earlier_versions import is_earlier_version
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -109,9 +107,7 @@ def next_events(queries: RunQueries, schedule: str, limit: int) -> list[WaitingE
             " topic_event t ON t.revision = e.event WHERE e.schedule = ? ORDER BY e.event LIMIT ?",
             (schedule, limit),
         )
-        is_guarded = queries.has_version(GUARD_VERSION) and not is_earlier_version(
-            db, workflow_of(schedule), view.version
-        )
+        is_guarded = queries.is_guarded(workflow_of(schedule), view.version)
         known = schedule, view.version, view.schedule, view.params
         return [
             WaitingEvent(*known, event, at, data, request, is_guarded)

@@ -54,7 +54,6 @@ from grampus.errors import SecretMissing, TooLarge, VaultLocked
 from grampus.ids import content_hash
 from grampus.ledger.access.queries import has_users, hides_data_by_default
 from grampus.ledger.airflow.queries import read_position
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.bookings.queries import read_membership
 from grampus.ledger.bucket.queries import read_setting
 from grampus.ledger.calls.queries import CallArguments, read_arguments
@@ -65,7 +64,6 @@ from grampus.ledger.notes.rights_queries import refuse_note
 from grampus.ledger.outputs.exports import export_inputs
 from grampus.ledger.runs.airflow_waits import current_task
 from grampus.ledger.runs.apply.rows.partial_rows import passes_exception
-from grampus.ledger.runs.earlier_versions import is_earlier_version
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.large_inputs import splits_files
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -539,16 +537,11 @@ class AssignmentBuilder:
                 self._is_trial(workflow, version),
                 passed_names(self._queries, run) is not None,
                 read_covered(self._queries, run, graph, window),
-                self._is_guarded(workflow, version),
+                self._queries.is_guarded(workflow, version),
             )
             if len(self._runs) > _MAX_CACHED:
                 self._runs.popitem(last=False)
         return known
-
-    def _is_guarded(self, workflow: str, version: int) -> bool:
-        if not self._queries.has_version(GUARD_VERSION):
-            return False
-        return not is_earlier_version(self._queries.database, workflow, version)
 
     def _is_trial(self, workflow: str, version: int) -> bool:
         sql = "SELECT trial FROM workflow_version WHERE name = ? AND version = ?"

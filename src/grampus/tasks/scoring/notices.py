@@ -6,15 +6,10 @@ import os
 from collections.abc import Callable
 from contextlib import suppress
 
-from grampus.tasks.failure import TaskFailure
 from grampus.tasks.reports.run_warnings import append_warning
 
 #: What happens instead of a wrong result: `fail`, or `notice` if the workflow isn't guarded.
 Refuse = Callable[[str], None]
-
-
-def fail(text: str) -> None:
-    raise TaskFailure(text)
 
 
 def notice(text: str, label: str = "") -> None:

@@ -19,8 +19,8 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from grampus.tasks.failure import TaskFailure
-from grampus.tasks.scoring.notices import Refuse, fail
+from grampus.tasks.failure import TaskFailure, fail
+from grampus.tasks.scoring.notices import Refuse
 
 FOLDER = ".grampus"
 #: Claims and unfinished files of a run are deleted after this many seconds without a change.

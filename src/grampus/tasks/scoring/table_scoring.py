@@ -12,13 +12,13 @@ from typing import TypeVar
 from grampus.clock import SystemClock
 from grampus.domain.model import manifest_hash
 from grampus.domain.workflow import Score
-from grampus.tasks.failure import TaskFailure
+from grampus.tasks.failure import TaskFailure, fail
 from grampus.tasks.models.gpus import idle_gpu_warning
 from grampus.tasks.models.opening import open_model
 from grampus.tasks.scoring.csv_format import divide_csv
 from grampus.tasks.scoring.earlier_results import presumed_records, review_results
 from grampus.tasks.scoring.files import DataFile, find_files, is_table
-from grampus.tasks.scoring.notices import Refuse, fail, notice
+from grampus.tasks.scoring.notices import Refuse, notice
 from grampus.tasks.scoring.parquet_table import (
     divide_parquet,
 )

@@ -10,7 +10,9 @@ from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.definition.labels import NO_LABELS, Labels
 from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.run import TaskState, Value
+from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.labels.rows import only_labeled
+from grampus.ledger.runs.earlier_versions import is_earlier_version
 from grampus.ledger.runs.failing import read_failing
 from grampus.ledger.runs.gate import Gate
 from grampus.ledger.runs.graph import Graph
@@ -114,6 +116,12 @@ class RunQueries:
         if self._version < version:
             self._version = self._db.value("SELECT value FROM meta WHERE key = 'apply_version'")
         return self._version >= version
+
+    def is_guarded(self, workflow: str, version: int) -> bool:
+        """Like `earlier_versions.is_guarded`, but it remembers the apply version."""
+        if not self.has_version(GUARD_VERSION):
+            return False
+        return not is_earlier_version(self._db, workflow, version)
 
     def workflow(
         self, name: str, version: int | None = None, visible: Visible = ALL_NAMES

@@ -15,9 +15,7 @@ from grampus.domain.run import Value
 from grampus.domain.templates.references import References, TemplateError
 from grampus.domain.templates.template import references_in
 from grampus.domain.workflow import Approve, StartWorkflow, Task
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.runs.dataset_flow.drafts import find_atomic
-from grampus.ledger.runs.earlier_versions import is_earlier_version
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.sub_runs import has_sub_run
 from grampus.ledger.runs.queries.windows import read_covered, read_started_workflow, read_window
@@ -151,5 +149,5 @@ def _read(queries: RunQueries, run: str, index: int, opened: int) -> OpenWork | 
         read_covered(queries, run, graph, window),
         find_dated_reads(queries, graph, run, index) if kind == "decide" else (),
         bool(task.writes) and find_atomic(db, run) is not None,
-        queries.has_version(GUARD_VERSION) and not is_earlier_version(db, row[0], row[1]),
+        queries.is_guarded(row[0], row[1]),
     )
