@@ -32,7 +32,7 @@ class TaskSetup(Struct, frozen=True):
     cwd: str = "."
     #: False if it ran in a folder of its worker, and imported from there.
     uses_bundle: bool = True
-    #: The folders that Python searched, in their order. Those of a command aren't known.
+    #: The folders that Python searched, in order. For a command, they are unknown.
     import_path: tuple[str, ...] = ()
     #: The scripts that its command names. Python searches beside them.
     scripts: tuple[str, ...] = ()

@@ -86,7 +86,7 @@ def add(
         typer.Option(
             metavar="FILE",
             help="requirements.txt, pyproject.toml or conda.yaml with the packages that it needs"
-            " (default: those of the run, or what MLflow or the pickle says).",
+            " (default: the run's packages, or what the model has recorded).",
         ),
     ] = None,
     include: Annotated[

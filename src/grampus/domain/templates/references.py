@@ -38,8 +38,8 @@ EVENT_ADVICE = (
 #: Key of a scope whose templates have strict conditions (`expressions.strict_conditions`). Its
 #: value says whether the `whole` template is a condition, or only `parts` of it can be.
 STRICT = "strict conditions"
-#: Key of the function in a scope that is told about a bad value. It is `refuse`, unless the version
-#: was published before the upgrade: then it adds a warning to the run.
+#: The key of a scope's function for reporting bad values. That is `refuse`, except in a version
+#: from before the upgrade, where it adds a warning to the run.
 WARN = "add warning"
 Strictness = Literal["whole", "parts"]
 #: Maximum length of a rendered text, in characters.

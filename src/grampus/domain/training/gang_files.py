@@ -30,7 +30,7 @@ class JoinedFiles(NamedTuple):
         paths = sorted({path for each in self.hidden.values() for path in each})
         members = list(self.hidden)
         return [
-            f"the gang's members kept different versions of {_name(paths)}, so those of"
+            f"the gang's members kept different versions of {_name(paths)}, so the files of"
             f" {_name(members)} don't fit into one folder. Put the rank in such file names, or get"
             f" one member's files with: grampus run files {run} {members[0]} --to DIR"
         ]

@@ -204,7 +204,7 @@ class SharedState:
         self, function: Callable[..., Any], arguments: Mapping[str, object], uses: list[LaterUse]
     ) -> None:
         """For a call in a graph, whose definition doesn't say that two constants are one object.
-        `uses` are those of `on_call`."""
+        `uses` is the list that `on_call` has returned."""
         for _, each in walk(list(arguments.values())) if self._changed else ():
             if id(each) in self._changed:
                 _, earlier, name = self._changed[id(each)]

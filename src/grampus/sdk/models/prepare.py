@@ -61,7 +61,7 @@ _FORMATS = (
     " package.module:name"
 )
 _NAME_PACKAGES = (
-    "With other versions it can answer differently, so name those of its training:"
+    "Other versions can change its answers, so name the ones that you trained it with:"
     " grampus model add --env requirements.txt"
 )
 #: Name of the rows that an estimator of scikit-learn takes.

@@ -15,7 +15,7 @@ from grampus.domain.definition.canonical_forms import canonical_name
 from grampus.sdk.tracing.conda_names import SAME_ON_PYPI
 from grampus.system.yaml_limits import load_yaml
 
-#: Channels whose packages in `SAME_ON_PYPI` and `_RENAMED` are those of PyPI.
+#: In these channels, the names in `SAME_ON_PYPI` and `_RENAMED` mean the same as on PyPI.
 _PUBLIC_CHANNELS = frozenset(
     "anaconda bioconda conda-forge defaults huggingface main nodefaults nvidia pkgs pytorch".split()
 )

@@ -20,7 +20,7 @@ _NAME = re.compile(r"[A-Za-z0-9][\w.-]*")
 
 
 def with_pins(own: Sequence[str], pins: Sequence[str]) -> tuple[str, ...]:
-    """Returns the exact packages of a task, and those of a model's `own` list that they lack.
+    """Returns a task's exact packages, and any others that are in a model's `own` list.
 
     Returns () if the model asks for other versions. Then the task has only passed it on, or has
     installed them itself."""

@@ -122,7 +122,7 @@ def _with_small_mlflow(lines: tuple[str, ...]) -> tuple[str, ...]:
 def from_onnx(
     folder: Path, entry: str, files: tuple[SourceFile, ...] | None = None
 ) -> PreparedModel:
-    """Returns the ONNX file `entry` in `folder`. `files`: those of the model; by default that file
+    """Returns the ONNX file `entry` in `folder`. `files`: the model's files; by default that file
     and those beside it that have its weights."""
     path = folder / entry
     place = display(path)
@@ -174,7 +174,7 @@ def from_pickle(
     imports, and the packages that it needs.
 
     `modules`: where modules are searched after `folder`, or the task that has made the model.
-    `files`: those of the model; by default only the pickle."""
+    `files`: the model's files; by default only the pickle."""
     path = folder / entry
     model_files = files or (source_file(path, folder),)
     facts = read_facts(path)
