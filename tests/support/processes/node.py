@@ -190,18 +190,17 @@ class Node:
         return int(self.url.rpartition(":")[2])
 
     def node_port(self) -> int:
-        """Where its worker speaks to it: the other port it listens on."""
-        inodes = set()
-        for fd in Path(f"/proc/{self.pid}/fd").iterdir():
-            with suppress(OSError):
-                if found := re.fullmatch(r"socket:\[(\d+)\]", os.readlink(fd)):
-                    inodes.add(found[1])
-        for row in Path("/proc/net/tcp").read_text().splitlines()[1:]:
-            fields = row.split()
-            port = int(fields[1].rpartition(":")[2], 16)
-            if fields[3] == "0A" and fields[9] in inodes and port != self.port:
-                return port
-        raise AssertionError("no second port")
+        """Where its worker speaks to it. With its first task, the worker opens a port for MLflow
+        too, and records which one that is."""
+        recorded = self.ground.data / "worker" / "mlflow-port"
+
+        def others() -> list[int]:
+            sockets = psutil.Process(self.pid).net_connections("tcp")
+            ports = {each.laddr.port for each in sockets if each.status == psutil.CONN_LISTEN}
+            of_mlflow = recorded.read_text().split()[:1] if recorded.exists() else []
+            return sorted(ports - {self.port, *map(int, of_mlflow)})
+
+        return until(lambda: len(found := others()) == 1 and found[0])
 
     def warden(self) -> int:
         """The process id of its warden: the root of them, for one that was adopted is not a
