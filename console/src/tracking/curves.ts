@@ -41,6 +41,9 @@ function fieldsOf(line: string): Record<string, unknown> {
 /** Collects the points of one attempt from pieces of its stream. */
 export class StreamReader {
   readonly curves: Curves = new Map()
+  /** The names whose steps count from the end of the earlier attempts' curve. */
+  readonly continued = new Set<string>()
+  private isResumed = false
   /** The beginning of a line whose end has not arrived. */
   private rest = ""
 
@@ -55,11 +58,14 @@ export class StreamReader {
 
   private addLine(line: string): void {
     const { step, at, ...values } = fieldsOf(line)
+    if (values.resumed_metrics === true) this.isResumed = true
+    if (typeof values.resumed_metrics === "string") this.continued.add(values.resumed_metrics)
     for (const [name, given] of Object.entries(values)) {
       const value = numberOf(given)
       if (value === null || !name || name.length > MAX_NAME_LENGTH) continue
       if (!this.curves.has(name) && this.curves.size < MAX_NAMES) this.curves.set(name, [])
       const points = this.curves.get(name)
+      if (this.isResumed && points?.length === 0 && wholeOf(step) === null) this.continued.add(name)
       points?.push({
         step: wholeOf(step) ?? (points.at(-1)?.step ?? -1) + 1,
         value,
@@ -71,11 +77,15 @@ export class StreamReader {
 }
 
 /** An attempt that goes back to an earlier step replaces what came after that step. */
-export function joinAttempts(oldestFirst: Curves[]): Curves {
+export function joinAttempts(oldestFirst: StreamReader[]): Curves {
   const joined: Curves = new Map()
-  for (const curves of oldestFirst) {
+  for (const { curves, continued } of oldestFirst) {
     for (const [name, points] of curves) {
-      const added = points.toSorted((a, b) => a.step - b.step)
+      let added = points.toSorted((a, b) => a.step - b.step)
+      if (continued.has(name) && !name.startsWith(SYSTEM)) {
+        const next = (joined.get(name)?.at(-1)?.step ?? -1) + 1
+        added = added.map((point) => ({ ...point, step: next + point.step }))
+      }
       const first = name.startsWith(SYSTEM) ? Number.POSITIVE_INFINITY : (added[0]?.step ?? 0)
       joined.set(name, (joined.get(name) ?? []).filter(({ step }) => step < first).concat(added))
     }

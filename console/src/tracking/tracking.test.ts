@@ -14,11 +14,15 @@ import {
 function read(attempt: number, ...pieces: string[]) {
   const reader = new StreamReader(attempt)
   for (const piece of pieces) reader.add(piece)
-  return reader.curves
+  return reader
 }
 
 test("lines may arrive in pieces, lack a step, or be no JSON", () => {
-  const curves = read(1, '{"step": 4, "lo', 'ss": 1}\nnoise\n[1]\n{"loss": NaN, "a NaN": "x"}\n')
+  const curves = read(
+    1,
+    '{"step": 4, "lo',
+    'ss": 1}\nnoise\n[1]\n{"loss": NaN, "a NaN": "x"}\n',
+  ).curves
   expect([...curves.keys()]).toEqual(["loss"])
   expect(curves.get("loss")?.map(({ step, value }) => [step, value])).toEqual([
     [4, 1],
@@ -30,6 +34,15 @@ test("a later attempt replaces the steps that it repeats", () => {
   const lines = (...steps: number[]) => steps.map((step) => `{"step":${step},"loss":1}\n`)
   const joined = joinAttempts([read(1, ...lines(0, 1, 2, 3)), read(2, ...lines(2))])
   expect(joined.get("loss")?.map(({ attempt }) => attempt)).toEqual([1, 1, 2])
+})
+
+test("a resumed attempt continues the curves that it logs without steps", () => {
+  const first = read(1, '{"a":1,"b":1}\n')
+  const second = read(2, '{"resumed_metrics":true}\n{"a":2}\n{"step":0,"b":2}\n')
+  const third = read(3, '{"resumed_metrics":"a"}\n{"step":0,"a":3}\n')
+  const joined = joinAttempts([first, second, third])
+  expect(joined.get("a")?.map(({ step }) => step)).toEqual([0, 1, 2])
+  expect(joined.get("b")?.map(({ value }) => value)).toEqual([2])
 })
 
 test("smoothing begins at the first value and skips NaN", () => {
@@ -82,7 +95,8 @@ test("numbers get only the digits that they need", () => {
 })
 
 test("a metric as the axis is interpolated between its steps, but never beyond them", () => {
-  const epochs = read(1, '{"step":10,"e":1}\n{"step":20,"e":2}\n{"step":60,"e":3}\n').get("e") ?? []
+  const epochs =
+    read(1, '{"step":10,"e":1}\n{"step":20,"e":2}\n{"step":60,"e":3}\n').curves.get("e") ?? []
   expect([9, 10, 15, 20, 30, 60, 61].map((step) => valueAt(epochs, step)).join(" ")).toBe(
     "NaN 1 1.5 2 2.25 3 NaN",
   )

@@ -66,7 +66,7 @@ async function readCurves(source: CurveSource, signal: AbortSignal): Promise<Tas
   const all = [...streams.values()]
   const bytes = all.reduce((sum, { next, isComplete }) => sum + next + Number(isComplete), 0)
   const isSame = before?.bytes === bytes
-  const curves = isSame ? before.curves : joinAttempts(all.map(({ reader }) => reader.curves))
+  const curves = isSame ? before.curves : joinAttempts(all.map(({ reader }) => reader))
   return isSame && before.note === note ? before : { curves, note, streams, bytes }
 }
 

@@ -8,12 +8,13 @@ from __future__ import annotations
 import hashlib
 import math
 import sys
+from functools import partial
 from typing import Any
 
 import msgspec
 
 from grampus.domain.secrets.url_passwords import hide_passwords
-from grampus.domain.tracking.metric_lines import SYSTEM, Point, StreamReader, join_attempts
+from grampus.domain.tracking.metric_lines import SYSTEM, Point, StreamReader
 from grampus.domain.tracking.mlflow_address import (
     ATTEMPT_TAG,
     JOINED_TAG,
@@ -59,7 +60,7 @@ def add_attempt(db: Database, store: Any, attempt: Curves, stream: bytes) -> Non
         return
     id = hashlib.sha256(f"{attempt.run}/{attempt.task}".encode()).hexdigest()[:32]
     reader = StreamReader()
-    curves = join_attempts([reader.points(stream.splitlines())])
+    curves = reader.curves(stream.splitlines(), partial(_last_step, db, id))
     for run in interrupted:
         _add_unsent(db, run, curves, reader.tags)
     if not stream:
@@ -100,6 +101,11 @@ def add_attempt(db: Database, store: Any, attempt: Curves, stream: bytes) -> Non
         db.sql.executemany(f"INSERT OR IGNORE INTO metrics {_POINT}", rows)
         db.sql.execute(f"INSERT INTO latest_metrics {_POINT}", rows[-1])
     db.sql.commit()
+
+
+def _last_step(db: Database, run: str, name: str) -> int:
+    sql = "SELECT step FROM latest_metrics WHERE run_uuid = ? AND key = ?"
+    return max(db.column(sql, run, name), default=-1)
 
 
 def _given_params(attempt: Curves) -> tuple[dict[str, Any], dict[str, str]]:

@@ -1,5 +1,6 @@
 """`grampus submit` on a real node."""
 
+import json
 import shutil
 import signal
 import subprocess
@@ -115,6 +116,19 @@ class TestResuming:
         assert submit("new", "--resume", "last").stdout == "job.1 | old2 new2 \n"
         lines = sorted(submit("new", "--resume", "last").stdout.splitlines())
         assert lines == ["job.0 | oldok newok ", "job.1 | old2 new2 new2 "]
+
+    def test_a_resumed_attempt_continues_curves_without_steps(self, ground, client):
+        script = (
+            """echo "{\\"loss\\": $GRAMPUS_ATTEMPT}" >> $GRAMPUS_METRICS;"""
+            " test $GRAMPUS_ATTEMPT = 1 || touch $GRAMPUS_CHECKPOINTS/x; test $GRAMPUS_ATTEMPT = 3"
+        )
+        task = {"checkpoints": True, "retry": {"max": 2, "delay": "0s"}, "shell": script}
+        text = json.dumps({"workflow": "curve", "tasks": {"fit": task}})
+        client.apply(ground.write("curve.yaml", text))
+        run = client.wait(client.start("curve"), 60)
+        curve = client.curves(run, "fit")["loss"]
+        assert [(each.step, each.value) for each in curve] == [(0, 2), (1, 3)]
+        assert [row.metrics["loss"].least for row in client.metrics(run, "fit")] == [2]
 
     def test_a_job_without_checkpoints_is_refused(self, submit):
         submit("old", "true")

@@ -31,10 +31,17 @@ def test_bad_lines_are_skipped_and_missing_steps_are_counted():
 
 def test_a_later_attempt_replaces_the_steps_that_it_repeats_but_no_samples():
     sample = '{"system/cpu": 1}'
-    first = StreamReader(1).points([*lines((0, 9), (1, 8), (2, 7), (3, 6)), sample])
-    curves = join_attempts([first, StreamReader(2).points([*lines((2, 5)), sample])])
+    first = [*lines((0, 9), (1, 8), (2, 7), (3, 6)), sample]
+    curves = join_attempts({1: first, 2: [*lines((2, 5)), sample]})
     assert [(each.step, each.value) for each in curves["loss"]] == [(0, 9), (1, 8), (2, 5)]
     assert [each.attempt for each in curves["system/cpu"]] == [1, 2]
+
+
+def test_lines_without_steps_follow_those_of_the_attempt_that_they_resume():
+    resumed = ['{"resumed_metrics": true}', '{"a": 2, "new": 2}', '{"step": 0, "b": 2}']
+    curves = join_attempts({1: ['{"a": 1, "b": 1}'], 2: resumed, 3: resumed})
+    found = {name: [(x.step, x.attempt) for x in curve] for name, curve in curves.items()}
+    assert found == {"a": [(0, 1), (1, 2), (2, 3)], "b": [(0, 3)], "new": [(0, 2), (1, 3)]}
 
 
 def test_nan_can_be_the_last_value_but_hides_no_extreme():

@@ -9,7 +9,7 @@ import pytest
 from msgspec import msgpack
 from msgspec.structs import replace
 
-from grampus.domain.tracking.metric_lines import StreamReader, join_attempts
+from grampus.domain.tracking.metric_lines import join_attempts
 from grampus.domain.training.outcome import MetricSummary, Summary
 from grampus.experiments.database import Database
 from grampus.experiments.task_runs import add_attempt
@@ -27,6 +27,7 @@ CREATE TABLE tags (run_uuid, key, value, PRIMARY KEY (key, run_uuid));
 CREATE TABLE logged_models (model_id PRIMARY KEY);
 INSERT INTO experiments VALUES (1, 'w');
 """
+RESUMED = b'{"resumed_metrics": true}'
 FIRST = Curves(1, 1, "r", "fit", 1, "w", "FAILED", 10, 20, b"{}", b"summary", "", 0)
 
 
@@ -43,13 +44,13 @@ def lines(steps, **values):
     return [json.dumps({"step": step, **values}).encode() for step in steps]
 
 
-@pytest.mark.parametrize("steps", [[0], [1, 2], [3, 4], [4, 5], [2, 1]])
+@pytest.mark.parametrize("steps", [[0], [1, 2], [3, 4], [4, 5], [2, 1], [None, None]])
 def test_the_curves_of_a_resumed_task_are_those_that_its_run_shows(db, steps):
-    streams = lines(range(4), loss=1.0, once=1.0), lines(steps, loss=2.0)
+    streams = lines(range(4), loss=1.0, once=1.0), [RESUMED, *lines(steps, loss=2.0)]
     second = replace(FIRST, n=2, attempt=2, state="SUCCEEDED", started=30, ended=40)
     for attempt, stream in zip((FIRST, second), streams, strict=True):
         add_attempt(db, None, attempt, b"\n".join(stream))
-    for name, points in join_attempts(StreamReader().points(each) for each in streams).items():
+    for name, points in join_attempts(dict(enumerate(streams))).items():
         curve = [(each.step, each.value) for each in points]
         for table, expected in ("metrics", curve), ("latest_metrics", curve[-1:]):
             query = f"SELECT step, value FROM {table} WHERE key = ? ORDER BY step"

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from grampus import log_metric, log_metrics
-from grampus.domain.tracking.metric_lines import StreamReader
-from grampus.domain.tracking.summary import summarize
+from grampus.domain.tracking.metric_lines import StreamReader, join_attempts
+from grampus.domain.tracking.summary import join_summaries, summarize
 from grampus.errors import UsageError
 from grampus.tasks.tracking import metric_writer
 
@@ -97,13 +97,23 @@ def test_the_file_grows_with_the_logarithm_of_the_time(file, clock, monkeypatch)
     assert sum(step > 10_000 for _, step, _ in points(file)) > 5
 
 
-@pytest.mark.parametrize(("attempt", "step", "warnings"), [(2, None, 1), (1, None, 0), (2, 5, 0)])
-def test_resuming_without_steps_gets_a_warning(file, monkeypatch, capsys, attempt, step, warnings):
-    (file.parent / "last.pt").touch()
-    monkeypatch.setenv("GRAMPUS_CHECKPOINTS", str(file.parent))
-    monkeypatch.setenv("GRAMPUS_ATTEMPT", str(attempt))
-    log_metrics({"a": 1, "b": 2}, step)
-    assert capsys.readouterr().err.count("pass step=") == warnings
+@pytest.mark.parametrize(
+    ("has_checkpoint", "step", "expected"),
+    [(True, None, [1, 2, 3, 4]), (False, None, [3, 4]), (True, 1, [1, 3, 4])],
+)
+def test_a_resumed_attempt_continues_its_count(file, monkeypatch, has_checkpoint, step, expected):
+    (checkpoints := file.parent / "checkpoints").mkdir()
+    if has_checkpoint:
+        (checkpoints / "last.pt").touch()
+    monkeypatch.setenv("GRAMPUS_CHECKPOINTS", str(checkpoints))
+    monkeypatch.setenv("GRAMPUS_ATTEMPT", "2")
+    log_metric("loss", 3, step)
+    log_metric("loss", 4)
+    streams = {1: ['{"loss": 1}', '{"loss": 2}'], 2: file.read_text().splitlines()}
+    curve = join_attempts(streams)["loss"]
+    assert [(each.step, each.value) for each in curve] == list(enumerate(expected))
+    assert join_summaries(map(summarize, streams.values())).metrics["loss"].least == expected[0]
+    assert "warning" not in file.read_text()
 
 
 def test_thinning_and_too_many_names_warn_on_the_run(file, clock, monkeypatch):

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 import msgspec
@@ -35,6 +35,10 @@ RETURNED_FIELD = "returned_paths"
 RENDERED_FIELD = "rendered_inputs"
 #: A line with this field says that the task has read its tick, and names the field of `context()`.
 TICK_FIELD = "read_tick"
+#: A line with this field says that the attempt resumes from a checkpoint, so that steps which are
+#: only counted follow those of earlier attempts. Its value is the name of such a metric, or true
+#: for all whose first line has no step.
+RESUMED_FIELD = "resumed_metrics"
 _MAX_REMARKS, _MAX_STORED = 1_000, 100_000
 _NOT_FINITE = ("NaN", "Infinity", "-Infinity")
 _MAX_WHOLE = 2**53
@@ -58,6 +62,9 @@ class StreamReader:
         self._attempt = attempt
         #: The last step of each name. A line without a step gets the next one.
         self._steps: dict[str, int] = {}
+        self._is_resumed = False
+        #: The names whose steps count from the end of the earlier attempts' curve.
+        self.continued: set[str] = set()
         self.params: dict[str, Any] = {}
         self.tags: dict[str, Any] = {}
         self.warnings: dict[str, None] = {}
@@ -83,10 +90,27 @@ class StreamReader:
                 if value is None:
                     self._read_other(name, given)
                 elif name in steps or (len(steps) < MAX_NAMES and _is_name(name)):
+                    if self._is_resumed and step is None and name not in steps:
+                        self.continued.add(name)
                     steps[name] = steps.get(name, -1) + 1 if step is None else step
                     yield name, Point(steps[name], value, at, self._attempt)
                 elif len(self.skipped_names) < _MAX_REMARKS and not name.startswith(SYSTEM):
                     self.skipped_names[name] = None
+
+    def curves(
+        self, lines: Iterable[bytes | str], last_step: Callable[[str], int]
+    ) -> dict[str, list[Point]]:
+        """Returns the points of each name, in the order of their steps. `last_step` returns where
+        the earlier attempts' curve ends, or -1."""
+        curves: dict[str, list[Point]] = {}
+        for name, point in self.points(lines):
+            curves.setdefault(name, []).append(point)
+        for name, points in curves.items():
+            points.sort(key=lambda point: point.step)
+            if name in self.continued and not name.startswith(SYSTEM):
+                first = last_step(name) + 1
+                points[:] = [point._replace(step=first + point.step) for point in points]
+        return curves
 
     def _read_other(self, name: str, given: object) -> None:
         if name in ("params", "tags") and isinstance(given, dict):
@@ -104,6 +128,11 @@ class StreamReader:
                 self.losses[given] = None
         elif name == WITHDRAWN_FIELD and isinstance(given, str):
             self.warnings.pop(given, None)
+        elif name == RESUMED_FIELD and given is True:
+            self._is_resumed = True
+        elif name == RESUMED_FIELD and isinstance(given, str):
+            if len(self.continued) < MAX_NAMES:
+                self.continued.add(given)
         elif name == TICK_FIELD and given in ("tick", "tick_start"):
             self.read_tick = max(self.read_tick, str(given))
         elif name == RENDERED_FIELD and isinstance(given, list):
@@ -117,17 +146,20 @@ class StreamReader:
         return [name for name in self._steps if not name.startswith(SYSTEM)]
 
 
-def join_attempts(attempts: Iterable[Iterable[tuple[str, Point]]]) -> dict[str, list[Point]]:
-    """Returns the curve of each name, in the order of its steps. `attempts` has the oldest first.
+def join_attempts(
+    streams: Mapping[int, Iterable[bytes | str]], earlier: Mapping[str, list[Point]] | None = None
+) -> dict[str, list[Point]]:
+    """Returns the curve of each name, in the order of its steps. `streams` has the lines of each
+    attempt, the oldest first, and `earlier` the curves before them.
 
     An attempt that goes back to an earlier step replaces what came after that step."""
-    curves: dict[str, list[Point]] = {}
-    for points in attempts:
-        own: dict[str, list[Point]] = {}
-        for name, point in points:
-            own.setdefault(name, []).append(point)
-        for name, new in own.items():
-            new.sort(key=lambda point: point.step)
+    curves = dict(earlier or {})
+
+    def last_step(name: str) -> int:
+        return curves[name][-1].step if name in curves else -1
+
+    for attempt, lines in streams.items():
+        for name, new in StreamReader(attempt).curves(lines, last_step).items():
             old = curves.get(name, [])
             if not name.startswith(SYSTEM):
                 old = [point for point in old if point.step < new[0].step]

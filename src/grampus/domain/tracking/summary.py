@@ -36,6 +36,8 @@ def summarize(
             metrics[name] = _continued(metrics[name], _of_point(point))
         elif _fits(name) and not name.startswith(SYSTEM):
             metrics[name] = _of_point(point)
+    for name in reader.continued & metrics.keys():
+        metrics[name] = msgspec.structs.replace(metrics[name], step=None)
     params = {name: param_text(value) for name, value in reader.params.items() if _fits(name)}
     most = MAX_JOB_NAMES if is_job else MAX_SUMMARY_NAMES
     return Summary(_chosen(metrics, most, MAX_METRIC_BYTES), _chosen(params, most, MAX_PARAM_BYTES))
@@ -88,7 +90,7 @@ def join_summaries(attempts: Iterable[Summary]) -> Summary:
         joined.params.update(summary.params)
         for name, new in summary.metrics.items():
             old = joined.metrics.get(name)
-            is_resumed = old is not None and old.first_step < new.first_step
+            is_resumed = old is not None and (new.step is None or old.first_step < new.first_step)
             joined.metrics[name] = _continued(old, new) if old and is_resumed else new
     return joined
 

@@ -56,7 +56,7 @@ class MetricSummary(Struct, frozen=True, array_like=True):
     last: float
     least: float
     greatest: float
-    #: The step of the last value, if it had one.
+    #: The step of the last value. None if it counts on from an earlier attempt.
     step: Int64 | None = None
     first_step: Int64 = 0
 

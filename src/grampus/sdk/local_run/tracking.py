@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from grampus.domain.run import OUTPUT_NOT_KEPT
-from grampus.domain.tracking.metric_lines import Point, StreamReader, join_attempts
+from grampus.domain.tracking.metric_lines import Point, join_attempts
 from grampus.domain.workflow import Task
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.tracking import metric_writer, mlflow_launch
@@ -66,9 +66,7 @@ class LocalTracking:
         with suppress(FileNotFoundError):
             lines = path.read_bytes().splitlines()
             path.unlink()
-            curves = self._metrics.get(name, {})
-            earlier = [(metric, point) for metric, curve in curves.items() for point in curve]
-            self._metrics[name] = join_attempts([earlier, StreamReader(number).points(lines)])
+            self._metrics[name] = join_attempts({number: lines}, self._metrics.get(name))
 
     def _keep_files(self, name: str, sources: list[Source]) -> list[LeftOut]:
         """Returns the files that would fail the task on a worker."""

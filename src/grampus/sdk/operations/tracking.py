@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 from msgspec import Struct
 
-from grampus.domain.tracking.metric_lines import Point, StreamReader, join_attempts
+from grampus.domain.tracking.metric_lines import Point, join_attempts
 from grampus.domain.tracking.summary import join_summaries, summarize
 from grampus.errors import Refused, ServerUnreachable
 from grampus.http_client.connections import ExchangeFailed
@@ -62,8 +62,7 @@ class TrackingOperations(OutputOperations):
         a step, its point wins. Curves are kept as long as logs. Raises Refused if they are
         currently unavailable.
         """
-        streams = self._metric_streams(run, task).items()
-        return join_attempts(StreamReader(attempt).points(lines) for attempt, lines in streams)
+        return join_attempts(self._metric_streams(run, task))
 
     def files(self, run: AnyRun, task: str, *, attempt: int | None = None) -> TaskFiles:
         """Lists the files that a task kept with its `files` option.

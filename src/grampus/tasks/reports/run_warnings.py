@@ -66,8 +66,13 @@ def warn_if_killed(text: str) -> Iterator[None]:
 def append_warning(stream: str, text: str, field: str = WARNING_FIELD) -> None:
     """Appends a warning to a metrics stream. Raises OSError."""
     text = text.encode(errors="replace").decode()  # File names can contain surrogates.
+    append_line(stream, {field: text})
+
+
+def append_line(stream: str, fields: dict[str, object]) -> None:
+    """Raises OSError."""
     descriptor = os.open(stream, _APPEND, 0o600)
     try:
-        os.write(descriptor, json.dumps({field: text}).encode() + b"\n")
+        os.write(descriptor, json.dumps(fields).encode() + b"\n")
     finally:
         os.close(descriptor)

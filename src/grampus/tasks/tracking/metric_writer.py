@@ -21,7 +21,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, SupportsFloat, SupportsIndex
 
-from grampus.domain.tracking.metric_lines import MAX_NAME_LENGTH, MAX_NAMES
+from grampus.domain.tracking.metric_lines import MAX_NAME_LENGTH, MAX_NAMES, RESUMED_FIELD
 from grampus.errors import UsageError
 from grampus.system.portable import BINARY
 from grampus.tasks.reports.run_warnings import warn
@@ -47,7 +47,8 @@ def log_metric(name: str, value: SupportsFloat, step: SupportsIndex | None = Non
             grampus.log_metric("loss", train(batch), step=step)
 
     `value`: a number, or a NumPy, PyTorch or JAX scalar. NaN and infinity are recorded, too.
-    `step`: the position on the curve. By default, it counts the values of this name from 0.
+    `step`: the position on the curve. By default, it counts the values of this name from 0, and
+    goes on counting in an attempt that resumes from a checkpoint.
 
     Does nothing outside of a task, and in processes whose `RANK`, or else `LOCAL_RANK`, is not 0.
     Raises UsageError for a value that is not a number.
@@ -131,10 +132,7 @@ class MetricWriter:
                 if (curve := self._curves.get(name) or self._new_curve(name)) is None:
                     continue
                 if step is None and curve.last[0] < 0 and may_resume():
-                    self.warn(
-                        "metrics without step= count from 0 again, and replace the points of the"
-                        " previous attempt. If you resume from a checkpoint, pass step="
-                    )
+                    self._write(json.dumps({RESUMED_FIELD: name}) + "\n")
                 point = (curve.last[0] + 1 if step is None else step, at, value)
                 is_written = now >= curve.due
                 if not (curve.has_nan or math.isfinite(value)):

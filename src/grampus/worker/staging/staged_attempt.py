@@ -81,6 +81,8 @@ class StagedAttempt(Struct):
     secret_files: dict[str, str] = {}
     #: How many bytes of metrics it has written; None until they are collected at its end.
     metrics: int | None = None
+    #: True if an earlier attempt has left it checkpoints.
+    resumes: bool = False
     #: What the worker knows it has lost. That fails it, if it is guarded.
     losses: tuple[str, ...] = ()
     #: Whether it keeps files, and whether it has a folder for them or for those of other tasks.

@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from grampus.domain.airflow.homes import UNUSED_HOME
 from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.spark import bare_submit_warning
+from grampus.domain.tracking.metric_lines import RESUMED_FIELD
 from grampus.domain.tracking.mlflow_address import (
     OFFER_VARIABLE,
     URI_VARIABLE,
@@ -45,7 +46,7 @@ from grampus.tasks.launch import (
     plan,
     prepare,
 )
-from grampus.tasks.reports.run_warnings import append_warning
+from grampus.tasks.reports.run_warnings import append_line, append_warning
 from grampus.tasks.startup.import_variables import IMPORT_REPORT
 from grampus.tasks.tracking import mlflow_launch
 from grampus.tasks.tracking.mlflow_launch import SECRETS_VARIABLE
@@ -297,6 +298,8 @@ class LaunchSteps:
             append_warning(path, text)
         if invocation.home is not None and not invocation.home.disk:
             append_warning(path, UNUSED_HOME)
+        if staged.resumes:
+            append_line(path, {RESUMED_FIELD: True})
         for lost in invocation.lost_attempts:
             append_warning(path, f"resumes without the files of attempt {lost}, which was lost")
         if attempt.bundle and (text := python_warning(attempt.task, attempt.bundle)):

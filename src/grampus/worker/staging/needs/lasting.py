@@ -52,6 +52,8 @@ class Checkpoints(Need):
             self.say(_OPENING)
         await asyncio.to_thread(disk.create, own)
         self.staged.checkpoints, self.has_more = own, True
+        if self.invocation.attempt > 1:
+            self.staged.resumes = bool(await asyncio.to_thread(os.listdir, disk.path(own)))
         self._warning = await asyncio.to_thread(
             describe_suspects, disk.path(own), self.stores.is_suspect
         )
