@@ -114,6 +114,20 @@ def test_any_history_leaves_each_row_once(steps, is_dataset):
         assert results(out) == {name: value for name, (_, value) in done.items()}
 
 
+def test_a_file_that_scoring_has_not_written_is_never_replaced():
+    write("in/f.csv", 1)
+    write("in/g.csv", 2)
+    os.mkdir("out")
+    Path("out/g.csv").write_text("mine,7")
+    Path("out/other.csv").write_text("mine,8")
+    with pytest.raises(TaskFailure, match=r"out/g.csv isn't a result"):
+        score("in")
+    assert results() == {"g.csv": 7, "other.csv": 8}
+    os.remove("out/g.csv")
+    score("in")
+    assert results() == {"f.csv": 2, "g.csv": 4, "other.csv": 8}
+
+
 def test_a_refusal_names_the_results_and_an_earlier_version_only_warns(capsys):
     write("monday/f.csv", 1)
     write("tuesday/f.csv", 2)

@@ -89,6 +89,12 @@ class Results:
             if os.path.exists(os.path.join(self.folder, result))
         }
 
+    def is_foreign(self, result: str) -> bool:
+        """Returns True if a file that no run has written is in the way of a result. A record is
+        written before its file, so the order of the checks allows for other tasks."""
+        exists = os.path.lexists(os.path.join(self.folder, result))
+        return exists and not os.path.exists(self._record(result))
+
     def find(self, result: str, key: str, stamp: Callable[[], str]) -> Record | None:
         """Returns the record of a result, or None if the result is not complete or not valid."""
         record = self._read(result)

@@ -76,6 +76,8 @@ def score_tables(
     review = review_results(results.folder, records, pieces, sources)
     if review.refusal:
         refuse(review.refusal)
+    if not sources.is_copy(results.folder):  # A dataset keeps its earlier versions.
+        _check_foreign_files(results, pieces, refuse)
     for result in review.superseded:
         results.delete(result)
     manifest = manifest_hash(Path(model_folder, "manifest.json").read_bytes())
@@ -155,6 +157,16 @@ def _divide(file: DataFile, results: Results) -> list[Extent]:
         return results.remember(f"extents-{name}", lambda: divide_csv(file), list[Extent])
     except TaskFailure:
         return [WHOLE]
+
+
+def _check_foreign_files(results: Results, pieces: Sequence[Piece], refuse: Refuse) -> None:
+    if foreign := [piece.result for piece in pieces if results.is_foreign(piece.result)]:
+        more = f" (and {len(foreign) - 1:,} more like it)" if len(foreign) > 1 else ""
+        refuse(
+            f"{Path(results.folder, foreign[0])}{more} isn't a result that Grampus has recorded,"
+            " and this run would replace it. Score into another folder, or move or delete that"
+            " file first"
+        )
 
 
 def _check_names(pieces: Sequence[Piece]) -> None:
