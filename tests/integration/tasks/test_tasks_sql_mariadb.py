@@ -48,6 +48,19 @@ def test_bodies_and_delimiters_of_mariadb(mariadb: Ask) -> None:
 
 
 @pytest.mark.database("mariadb")
+def test_no_further_result_is_dropped_unless_the_task_limits_its_rows(mariadb: Ask) -> None:
+    mariadb(
+        "DROP TABLE IF EXISTS twice; CREATE TABLE twice (id int); DROP PROCEDURE IF EXISTS two_;"
+        "CREATE PROCEDURE two_() BEGIN INSERT INTO twice VALUES (1); SELECT 1 a; SELECT 2 b; END"
+    )
+    with pytest.raises(TaskFailure, match=r"has 2 results.*max_rows"):
+        mariadb("CALL two_()")
+    assert mariadb("SELECT * FROM twice") == []
+    limited = Sql(database_servers.url("mariadb"), "CALL two_()", max_rows=5)
+    assert sql.run(limited, {}, None) == [{"a": 1}]
+
+
+@pytest.mark.database("mariadb")
 @pytest.mark.parametrize(
     "first", ["SELECT 1 AS a", "SELECT 1 AS a FROM DUAL WHERE 1 = 0", "SET @a = 1"]
 )

@@ -73,7 +73,7 @@ def run(
     try:
         with file_check, engine.begin() as connection, guard(engine, connection):
             log = ScriptLog(connection)
-            rows = script.run(connection, partial(_execute, action, scope, log), log)
+            rows = script.run(connection, partial(_execute, action, scope, log, refuse), log)
             for inserted in script.inserted():
                 check_binary_columns(connection, *inserted, refuse)
     except exc.SQLAlchemyError as error:
@@ -90,6 +90,7 @@ def _execute(
     action: Sql,
     scope: Mapping[str, Any],
     log: ScriptLog,
+    refuse: Callable[[str], None],
     connection: sqlalchemy.Connection,
     clause: Bound,
     is_last: bool,
@@ -111,8 +112,12 @@ def _execute(
         count = cursor.rowcount if limit == 0 else max(cursor.rowcount, len(rows))
         if dialect == "sqlite" and limit == 0:
             count = -1  # SQLite counts only the rows that are fetched.
-        if count_further_results(result.cursor, dialect) and limit != 0:
-            warn("the statement has several results, and only the first is kept")
+        further = count_further_results(result.cursor, dialect)
+        if further and limit is None and not out_params:
+            refuse(
+                f"the statement has {further + 1} results, but a task can return only one. To"
+                " return the first, set `max_rows`. If you need none, set it to 0"
+            )
     log.count(count, getattr(cursor, "warning_count", 0))
     result.close()
     return output
