@@ -38,7 +38,7 @@ def test_no_reader_changes_what_another_sees(ground, client):
     wait = 'touch "$TMPDIR/up"; until [ -e "$TMPDIR/go" ]; do sleep 0.02; done'
     deploy(ground, client, "fill", {"it": {"shell": fill, "writes": shop}})
     deploy(ground, client, "watch", {"it": {"shell": f"{wait}; {look}", "reads": shared}})
-    task = {"shell": vandal, "reads": shop, "writes": {"loot": "out"}}
+    task = {"shell": vandal, "reads": shop, "writes": {"loot": "out"}, "scratch": ["data/a"]}
     deploy(ground, client, "vandal", {"it": task})
     filled = succeed(client, "fill")
     assert "saved without data/.pipe" in warnings_of(client, filled)[0]
@@ -48,7 +48,7 @@ def test_no_reader_changes_what_another_sees(ground, client):
     assert "Read-only file system" in client.wait(client.submit("barred"), 60).reason
     assert sum("rows" in names for _, _, names in os.walk(ground.data / "worker")) == 1
     run = succeed(client, "vandal")
-    assert "changes to data/a, data/b, data/sub/x" in warnings_of(client, run)[0]
+    assert "changes to data/b, data/sub/x" in warnings_of(client, run)[0]
     assert [each.path for each in client.datasets.files("loot")] == ["b", "tree/y"]
     (ground.tmp / "go").touch()
     assert client.wait(watching, 60).state == "SUCCEEDED"

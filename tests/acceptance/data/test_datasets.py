@@ -241,7 +241,8 @@ def test_only_a_success_that_can_be_saved_changes_a_dataset(ground):
     shop, damage = {"shop": "data"}, "echo bad >> data/rows; touch data/new; "
     tasks = {
         "fill": {"shell": "mkdir x; echo good > x/rows; rmdir data; mv x data", "writes": shop},
-        "reader": {"shell": f"{damage}touch state.json", "reads": shop, "after": "fill"},
+        "reader": {"shell": "touch data/new state.json", "reads": shop, "after": "fill"},
+        "editor": {"shell": damage, "reads": shop, "after": "fill", "retry": 2},
         "fails": {"shell": f"{damage}exit 1", **writes},
         "late": {"shell": f"{damage}sleep 600", "timeout": "1s", **writes},
         "unkept": {"shell": f"{damage}echo $T > x", "files": ["x"], **writes},
@@ -260,7 +261,9 @@ def test_only_a_success_that_can_be_saved_changes_a_dataset(ground):
             assert len(task.attempts) == 1
         assert client.task(run, "unkept").state == "FAILED"
         [dropped] = (each for each in warnings_of(client, run) if "reader" in each)
-        assert "changes to data/new, data/rows were dropped" in dropped
+        assert "changes to data/new aren't in the dataset" in dropped
+        editor = client.task(run, "editor")
+        assert ("data/rows would be lost" in editor.reason, len(editor.attempts)) == (True, 1)
         assert [each.name for each in client.files(run, "reader").items] == [
             "data/new",
             "state.json",

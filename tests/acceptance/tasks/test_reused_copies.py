@@ -69,7 +69,7 @@ TASKS = {
     "bundle": f"t: {{{BESIDE}}}",
     "reused_folder": f"t: {{{BESIDE}, reuse: true}}",
     "environment": f't: {{shell: "{IN_ENVIRONMENT}", requires: [{WHEEL}]}}',
-    "dataset": f't: {{shell: "cd data && {RUN}", reads: {{pair: data}}}}',
+    "dataset": f't: {{shell: "cd data && {RUN}", reads: {{pair: data}}, scratch: [data]}}',
     "input": f'm: {{python: "flow:make"}}, t: {{shell: "cd {{{{ tasks.m.output }}}} && {RUN}"}}',
 }
 

@@ -295,7 +295,7 @@ async def test_deployed_files_enter_a_version_only_when_they_are_changed(one):
     reader = await one.start((await one.write(**{"raw/own": b"1"})).content, "reads")
     assert files_in(data(reader) / "raw") == {"new": b"1", "own": b"1"}
     (data(reader) / "raw/new").write_bytes(b"2")
-    assert "changes to data/raw/new were dropped" in (await one.finish(reader)).warnings[0]
+    assert "changes to data/raw/new aren't in the" in (await one.finish(reader)).warnings[0]
 
     changed = (await one.write(uploaded, same=b"2", hidden=b"1")).content
     staged = await one.start(changed)
@@ -451,7 +451,21 @@ async def test_a_reader_is_told_which_changes_are_dropped(one):
         os.utime(data(reader) / name, (1, 1))
     read = await one.finish(reader)
     assert read.datasets == ()
-    assert read.warnings[0].startswith("its changes to data/a, data/c were dropped")
+    assert read.warnings[0].startswith("its changes to data/a, data/c aren't in the")
+
+
+@pytest.mark.parametrize("scratch", [(), ("data/a",), ("data",)])
+@in_loop
+async def test_a_guarded_reader_fails_if_it_changes_more_than_scratch(one, scratch):
+    reader = await one.start((await one.write(a=b"1", b=b"1")).content, "reads")
+    record = reader.folder_record
+    reader.folder_record = msgspec.structs.replace(record, is_guarded=True, scratch=scratch)
+    (data(reader) / "a").write_text("2")
+    (data(reader) / "b").rename(data(reader) / "new")
+    read = await one.finish(reader)
+    assert read.error.startswith("its changes to data/a would be lost") == (not scratch)
+    named = [text.partition(" aren't")[0] for text in read.warnings]
+    assert named == ["its changes to data/b, data/new"] * (scratch == ("data/a",))
 
 
 @in_loop
@@ -505,4 +519,4 @@ async def test_a_reader_is_warned_of_a_change_that_keeps_size_and_time(one):
     before = (file := data(reader) / "cursor").stat()
     file.write_bytes(b"2")
     os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns))
-    assert "changes to data/cursor were dropped" in (await one.finish(reader)).warnings[0]
+    assert "changes to data/cursor aren't in the" in (await one.finish(reader)).warnings[0]

@@ -107,7 +107,7 @@ def _watching(
                 " leaves your folder as it is"
                 if use.is_write
                 else f"it changed {use.folder}, but only reads the dataset {use.dataset}. A worker"
-                " would drop the changes: to keep them, use `writes`"
+                " wouldn't save that, and fails a task that edits its files: use `writes`"
             )
             warn(f"changed {use.dataset}", text)
         if refusal:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import nullcontext, suppress
 from functools import partial
 from typing import NamedTuple, TypeVar
@@ -37,6 +37,7 @@ from grampus.worker.datasets.versions import Opened, open_version
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.blob_transfer import MAX_TRANSFERS, BlobTransfer, retry_delays
 from grampus.worker.staging.datasets.lending import DatasetLending
+from grampus.worker.staging.left_files import without_scratch
 from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob, NeededBlobs
 from grampus.worker.staging.staged_attempt import StagedAttempt
 
@@ -55,6 +56,8 @@ class _ReaderChanges(NamedTuple):
 
     changed: list[str]
     added: list[str]
+    #: The dataset's own files that have another content now.
+    edited: Sequence[str] = ()
 
 
 class DatasetCommitter:
@@ -325,7 +328,8 @@ class DatasetCommitter:
             opened = self._open(loan, thread)
             names = find_changes(folder, opened, copy.saved_ns(), thread.progress)
             old = {show_path(entry.path) for entry in opened.files} if names else set()
-            return _ReaderChanges(names, [name for name in names if name not in old])
+            edited = [x for x in names if x in old and os.path.lexists(f"{folder}/{x}")]
+            return _ReaderChanges(names, [name for name in names if name not in old], edited)
 
         if (folder := loan.locate()) is not None:
             try:
@@ -338,13 +342,26 @@ class DatasetCommitter:
         return _ReaderChanges([""], [])
 
     async def _check_reader(self, copy: Copy, loan: Loan) -> None:
-        changed = [f"{loan.folder}/{x}" for x in (await self._find_changes(copy, loan)).changed]
+        found, record = await self._find_changes(copy, loan), self._staged.folder_record
+        assert record is not None
+        changed = [f"{loan.folder}/{x}" for x in found.changed]
         if changed and loan.is_read_only:
             files = name_files(changed, self._mask)
             raise TaskFailure(describe_read_only(loan.given.dataset, files))
+        if not changed:
+            return
+        changed = await asyncio.to_thread(
+            without_scratch, self._staged.source, record.scratch, changed
+        )
+        # New files are kept with the run, and the dataset still has those that were moved away.
+        lost = sorted({f"{loan.folder}/{x}" for x in found.edited}.intersection(changed))
+        why = (
+            f"because it only reads the dataset {loan.given.dataset}. To save them there, use"
+            " `writes` instead of `reads`. If they are temporary, list those files in `scratch`"
+        )
+        if lost and record.is_guarded and not record.is_job:
+            text = f"its changes to {name_files(lost, self._mask)} would be lost, {why}"
+            raise TaskFailure(text, (OUTPUT_NOT_KEPT,))
         if changed:
-            self._warnings.append(
-                f"its changes to {name_files(changed, self._mask)} were dropped, because it only"
-                f" reads the dataset {loan.given.dataset}. To save them, use `writes` instead of"
-                " `reads`. Write temporary files to a temporary directory"
-            )
+            names = name_files(changed, self._mask)
+            self._warnings.append(f"its changes to {names} aren't in the dataset, {why}")
