@@ -298,9 +298,8 @@ def test_deployed_files_show_through_until_a_task_changes_them(ground):
         with pytest.raises(InvalidInput, match="you have changed data/raw/a, but"):
             run_with("", a="4", b="4")
         assert run_with("", b="4") == (["a:own", "b:4"], [])
-        seen, (warning,) = run_with("", a="4", b="4")
-        assert seen == ["a:own", "b:4"]
-        assert "it got data/raw/a from the dataset shop, which hides" in warning
+        with pytest.raises(InvalidInput, match="you have changed data/raw/a, but"):
+            run_with("", a="4", b="4")
 
 
 GATED = (

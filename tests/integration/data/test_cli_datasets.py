@@ -336,6 +336,11 @@ def test_publishing_names_unknown_datasets_and_hidden_files(grampus):
     for text in (b"1", b"2"):
         write("data", **{"sub/new": text})
         assert "dataset shop has its own copy of data/sub/cursor, so" in apply(more)
+    write("data", **{"sub/late": b"the dataset's"})
+    grampus("dataset", "put", "shop", "data")
+    write("data", **{"sub/late": b"newly deployed"})
+    code, _, error = grampus("workflow", "apply", "flow.yaml")
+    assert (code != 0, "you have changed data/sub/late, but" in " ".join(error.split())) == (1, 1)
     grampus("dataset", "put", "shop", "data")
     assert "own copy" not in apply(report)
 

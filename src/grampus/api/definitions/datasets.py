@@ -58,8 +58,8 @@ async def check_reserved_datasets(backend: Backend, workflow: Workflow) -> None:
 
 
 async def check_hidden_edits(backend: Backend, workflow: Workflow, files: BundleFiles) -> None:
-    """Raises InvalidInput if a file has changed since the last version, and no task would notice,
-    because a dataset has its own copy. A seed that stays as it is can be hidden."""
+    """Raises InvalidInput if a file is new or changed since the last version, and no task would
+    notice, because a dataset has its own copy. A seed that stays as it is can be hidden."""
     if workflow.bundle is None or not has_datasets(workflow):
         return
     names = await files.names(workflow.bundle)
@@ -88,7 +88,9 @@ async def _find_hidden_edits(
         return []
     before = (await read_code(backend, previous.bundle) or Code()).files
     code = await read_code(backend, workflow.bundle) or Code()
-    changed = {x for x, entry in code.files.items() if x in before and before[x].CRC != entry.CRC}
+    changed = {
+        x for x, entry in code.files.items() if x not in before or before[x].CRC != entry.CRC
+    }
     if stored.view.depth is None and any(file.startswith(f"{folder}/") for file in changed):
         with suppress(Refused):  # The tasks that need a damaged version report it.
             index = await read_stored_index(backend, stored)
