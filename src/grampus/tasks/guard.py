@@ -6,5 +6,5 @@ import os
 def is_guarded() -> bool:
     """Returns `Invocation.is_guarded` of the task that runs this process, and True elsewhere.
 
-    It comes from a variable, because shell tasks and replicas have no spec."""
+    A variable is the only way to learn it, because shell tasks and replicas have no spec."""
     return os.environ.get("GRAMPUS_GUARDED") != "false"

@@ -460,7 +460,6 @@ def _with_runner(
         files_are_read=invocation.files_are_read,
         result_is_read=invocation.result_is_read,
         later_uses=invocation.later_uses,
-        is_guarded=invocation.is_guarded,
         scratch=scratch,
         source=source or "",
         blobs=os.path.dirname(os.path.dirname(blob_path("0" * 64))) if has_pickles else "",

@@ -75,7 +75,6 @@ class Spec(Struct, frozen=True, kw_only=True):
     result_is_read: bool = False
     later_uses: bytes = b""
     passes_exception: bool = False
-    is_guarded: bool = True
     #: A folder for the files of its inputs, which the worker deletes. It may not exist yet.
     scratch: str = ""
     #: The worker's blob store, if an input may refer to other results.

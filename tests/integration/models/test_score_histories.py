@@ -128,13 +128,15 @@ def test_a_file_that_scoring_has_not_written_is_never_replaced():
     assert results() == {"f.csv": 2, "g.csv": 4, "other.csv": 8}
 
 
-def test_a_refusal_names_the_results_and_an_earlier_version_only_warns(capsys):
+def test_a_refusal_names_the_results_and_an_earlier_version_only_warns(capsys, monkeypatch):
     write("monday/f.csv", 1)
     write("tuesday/f.csv", 2)
     score("monday")
     with pytest.raises(TaskFailure, match=r"out/f.csv has the results of \S+/monday/f.csv"):
         score("tuesday")
-    score("tuesday", is_guarded=False)
+    monkeypatch.setenv("GRAMPUS_GUARDED", "false")
+    score("tuesday")
+    monkeypatch.delenv("GRAMPUS_GUARDED")
     assert ("has the results of" in capsys.readouterr().out, results()) == (True, {"f.csv": 4})
     os.rename("tuesday/f.csv", "tuesday/g.csv")
     with pytest.raises(TaskFailure, match=r"tuesday/f.csv, which is gone"):

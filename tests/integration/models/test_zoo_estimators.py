@@ -329,8 +329,9 @@ def test_a_type_that_is_unknown_and_matters_has_to_be_declared(tmp_path, capsys)
     with in_process(add(entry, tmp_path, strict=False)) as served:
         with pytest.raises(TaskFailure, match=refused["score_csv"]):
             WAYS["score_csv"](served, entry, entry.table)
-        entry.score = {"is_guarded": False}
-        WAYS["score_csv"](served, entry, entry.table)
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("GRAMPUS_GUARDED", "false")
+            WAYS["score_csv"](served, entry, entry.table)
     assert "warning: column zip can be read as text" in capsys.readouterr().out
     assert "--example" in describe_guess(read_folder(tmp_path / "version"))
 

@@ -80,10 +80,10 @@ def in_process(version: Path) -> Iterator[Served]:
     """Serves a version with the code of replicas, of the client and of `score` tasks."""
     from grampus.tasks.scoring.table_scoring import score_tables
 
-    def score(source: Path, target: Path, is_guarded: bool = True, **fields: Any) -> Any:
+    def score(source: Path, target: Path, **fields: Any) -> Any:
         action = Score("zoo", (str(source),), str(target), **fields)
         arguments = action, str(version), [str(source)], str(target), "run", "part"
-        return score_tables(*arguments, is_guarded=is_guarded)
+        return score_tables(*arguments)
 
     path = [*sys.path]
     try:

@@ -34,7 +34,6 @@ from grampus.system.file_times import UNMODIFIED_MTIME_NS
 from grampus.tasks import secret_values
 from grampus.tasks.dynamic.arguments import OwnFolders, encode_arguments
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.reports import run_warnings
 from grampus.tasks.results.output import MalformedOutput, read_output
 from grampus.tasks.results.result_writer import write_result
 from grampus.tasks.spec import Spec
@@ -153,9 +152,10 @@ def test_a_lazy_frame_is_refused(store, monkeypatch, tmp_path):
     monkeypatch.setenv("GRAMPUS_METRICS", str(tmp_path / "metrics"))
     with pytest.raises(TaskFailure, match=r"call \.collect"):
         refuse_lazy(type(result["rows"]))
-    monkeypatch.setattr(run_warnings, "is_guarded", False)
+    monkeypatch.setenv("GRAMPUS_GUARDED", "false")
     refuse_lazy(type(result["rows"]))
     assert "call .collect" in (tmp_path / "metrics").read_text()
+    monkeypatch.delenv("GRAMPUS_GUARDED")
     monkeypatch.setenv(IMPORT_PATH, ".")
     with pytest.raises(TaskFailure, match=r"call \.collect"):
         store(result)

@@ -54,7 +54,7 @@ def run(action: Score, scope: Mapping[str, Any], spec: Spec) -> dict[str, int]:
     action = replace(action, params=evaluate(action.params, scope))
     version = "@".join(os.environ.get(f"GRAMPUS_MODEL_{each}", "") for each in ("NAME", "VERSION"))
     arguments = action, folder, source, target, scope["run"]["id"], task.name, version
-    return score_tables(*arguments, _find_copies(spec), spec.is_guarded)
+    return score_tables(*arguments, _find_copies(spec))
 
 
 def _find_copies(spec: Spec) -> dict[str, str]:

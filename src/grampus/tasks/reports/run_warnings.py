@@ -16,17 +16,17 @@ from contextlib import contextmanager, suppress
 from grampus.domain.tracking.metric_lines import LOSS_FIELD, WARNING_FIELD, WITHDRAWN_FIELD
 from grampus.system.portable import BINARY
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.guard import is_guarded
 
 _APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT | BINARY
 #: Set while a suspended workflow function repeats what it has already warned about.
 is_muted = False
-#: `Spec.is_guarded` of the current attempt, for code that doesn't know its host.
-is_guarded = True
 
 
 def refuse(text: str, names: tuple[str, ...] = ()) -> None:
-    """See `Host.refuse`. `names` are those of `TaskFailure`."""
-    if is_guarded:
+    """Fails the attempt, because it would give a wrong result or lose data. A version that was
+    published before the upgrade goes on with a warning. `names` are those of `TaskFailure`."""
+    if is_guarded():
         raise TaskFailure(text, names)
     warn(text)
 

@@ -17,6 +17,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from grampus.domain.column_types import Kind
+from grampus.tasks.guard import is_guarded
 from grampus.tasks.models.model import Model
 from grampus.tasks.models.table_model import (
     BOOLEANS,
@@ -59,8 +60,8 @@ class _Other(NamedTuple):
 
 
 class InputReader:
-    def __init__(self, model: Model, is_guarded: bool = True) -> None:
-        self._model, self._is_guarded = model, is_guarded
+    def __init__(self, model: Model) -> None:
+        self._model = model
         #: Whether the model takes any text in a column, for the columns that were tried.
         self._takes_text: dict[str, bool] = {}
         #: The columns about which the log has a warning.
@@ -131,7 +132,7 @@ class InputReader:
                 f"has {mixed[name].cell[:80]!r}, so the model would get texts instead of numbers,"
                 f" and the predictions differ. Correct such cells, or {DECLARE_TYPES}"
             )
-            self._refuse(name, titles[name], text, self._is_guarded)
+            self._refuse(name, titles[name], text, is_guarded())
         return arrays
 
     def _refuse(self, name: str, title: str, text: str, is_fault: bool) -> None:
@@ -164,7 +165,7 @@ class InputReader:
         for name in doubts if expected is not None else ():
             found = try_rows(self._model, {**chosen, name: others[name].read()})
             if found is not None and expected is not None and not same_outputs(found, expected):
-                is_fault = self._model.strict or self._is_guarded
+                is_fault = self._model.strict or is_guarded()
                 self._refuse(name, titles[name], _ambiguous(chosen[name]), is_fault)
         return chosen
 

@@ -9,6 +9,7 @@ import pyarrow as pa
 
 from grampus.domain.workflow import Score
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.guard import is_guarded
 from grampus.tasks.models.model import Model
 from grampus.tasks.models.table_model import TableModel
 from grampus.tasks.models.tensors import Array
@@ -76,7 +77,6 @@ class Scorer:
         model: Model,
         has_files: bool,
         version: str = "",
-        is_guarded: bool = True,
     ) -> None:
         """`has_files`: whether the rows contain files."""
         try:
@@ -84,8 +84,8 @@ class Scorer:
         except WrongInput as error:
             raise TaskFailure(str(error)) from None
         model.params = action.params
-        self._action, self._model, self._is_guarded = action, model, is_guarded
-        self._reader = InputReader(model, is_guarded)
+        self._action, self._model = action, model
+        self._reader = InputReader(model)
         self._batch = _batch_rows(action, model, has_files)
         #: The columns that the model returns, without rows; {} if they are not known yet.
         self._no_outputs = as_columns(empty_outputs(model.signature), 0)
@@ -141,7 +141,7 @@ class Scorer:
                 inputs = [file_input(self._model)]
             else:
                 inputs = match_columns(
-                    self._model, rows.columns, self._action.columns, self._is_guarded
+                    self._model, rows.columns, self._action.columns, is_guarded()
                 )
                 unused = self._model.misplaced_columns.intersection(rows.columns)
                 for name in sorted(unused) if not piece.number else ():

@@ -13,6 +13,7 @@ from grampus.clock import SystemClock
 from grampus.domain.model import manifest_hash
 from grampus.domain.workflow import Score
 from grampus.tasks.failure import TaskFailure, fail
+from grampus.tasks.guard import is_guarded
 from grampus.tasks.models.gpus import idle_gpu_warning
 from grampus.tasks.models.opening import open_model
 from grampus.tasks.scoring.csv_format import divide_csv
@@ -51,14 +52,13 @@ def score_tables(
     task: str,
     version: str = "",
     copies: Mapping[str, str] | None = None,
-    is_guarded: bool = True,
 ) -> dict[str, int]:
     """Scores the pieces that this task is the first to claim in its run.
 
     `source` and `target` are those of `action` without templates. Returns the result of the task.
     `version` is a name such as `delay@3`. For `copies`, see `Sources`. Raises TaskFailure."""
     model = cache(lambda: open_model(Path(model_folder)))
-    refuse: Refuse = fail if is_guarded else notice
+    refuse: Refuse = fail if is_guarded() else notice
     files = find_files(source, target, notice, lambda: bool(model().upload_inputs), refuse)
     are_tables = is_table(files[0].path)
     partitions = find_partitions(files) if are_tables else {}
@@ -109,7 +109,7 @@ def score_tables(
             continue
         if scorer is None:
             has_files = not are_tables or bool(model().file_inputs)
-            scorer = Scorer(action, model(), has_files, version, is_guarded)
+            scorer = Scorer(action, model(), has_files, version)
         try:
             found = scorer.score(piece, partitions.get(piece.file, {}), key, results, sources)
         except TaskFailure as error:

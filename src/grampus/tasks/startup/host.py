@@ -18,8 +18,8 @@ from grampus.domain.workflow import Python, Score, Shell
 from grampus.tasks.cache.hints import WATCHED
 from grampus.tasks.changes.checks import Checks
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.guard import is_guarded
 from grampus.tasks.kinds import python
-from grampus.tasks.reports import run_warnings
 from grampus.tasks.reports.run_warnings import warn
 from grampus.tasks.secret_values import SecretValues, held
 from grampus.tasks.spec import Spec, load_inputs, scope_of
@@ -44,20 +44,18 @@ class Host:
 
     def __init__(self, spec: Spec, hooks: python.Hooks | None = None) -> None:
         self.spec, self.hooks = spec, hooks
-        run_warnings.is_guarded = spec.is_guarded
         self._outputs: dict[str, Any] | None = None
 
     def checks(self) -> Checks:
-        return Checks(self.spec.later_uses, warn, WATCHED in os.environ, self.spec.is_guarded)
+        return Checks(self.spec.later_uses, warn, WATCHED in os.environ, is_guarded())
 
     def warn(self, text: str) -> None:
         """Adds a warning to the run."""
         warn(text)
 
     def refuse(self, text: str) -> None:
-        """Fails the attempt, because it would give a wrong result or lose data. A version that was
-        published before the upgrade goes on with a warning."""
-        if self.spec.is_guarded:
+        """Like `run_warnings.refuse`, with this host's warnings."""
+        if is_guarded():
             raise TaskFailure(text)
         self.warn(text)
 
@@ -99,7 +97,7 @@ class Host:
             tick_covered=spec.tick_covered,
             states=spec.states,
         )
-        scope[WARN] = refuse if spec.is_guarded else self.warn
+        scope[WARN] = refuse if is_guarded() else self.warn
         if spec.task.strict:
             scope[STRICT] = "parts"
         return scope

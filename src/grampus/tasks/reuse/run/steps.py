@@ -20,7 +20,7 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.tasks import runner
-from grampus.tasks.reports import run_warnings
+from grampus.tasks.guard import is_guarded
 from grampus.tasks.reuse.log_descriptors import LogDescriptors
 from grampus.tasks.reuse.loop import MAX_DESCRIPTOR_GROWTH, MAX_MEMORY_GROWTH, find_leftovers
 from grampus.tasks.reuse.process_state import ProcessState
@@ -229,7 +229,7 @@ class Steps:
         if reason := changes.reason or imports.kept.find_prepared(imports.datasets):
             return reason
         # The steps of an earlier version may rely on each other's tables.
-        is_used = run_warnings.is_guarded and self._duckdb.is_used()
+        is_used = is_guarded() and self._duckdb.is_used()
         return "it used the default connection of DuckDB" if is_used else ""
 
     def _clean_up(self, step: Begin) -> str:
