@@ -3,12 +3,13 @@
 Grampus is called through its HTTP API with an author's token, so it checks rights and writes the
 audit log. etcd runs without authentication. Neither uses TLS. 64 connections are spread over the
 servers, and the stores take turns. On the same servers, `kv_watchers` measures the events of
-many watches, and `kv_members` service discovery.
+many watches, `kv_members` service discovery, and `kv_coordination` conditional puts, transactions,
+locks and ranges.
 
-Needs `wrk`, the `bench` extra, and `etcd` with its own `benchmark` tool. Both build from their Go
-modules, `go.etcd.io/etcd/server/v3` and `go.etcd.io/etcd/v3/tools/benchmark`.
+Needs the `bench` extra and `etcd`, and for `put` and `get` also `wrk` and etcd's `benchmark` tool.
+The Go modules are `go.etcd.io/etcd/server/v3` and `go.etcd.io/etcd/v3/tools/benchmark`.
 
-    python -m benchmarks.kv_api [--rounds 5] [--seconds 2] [--works put get watch members]
+    python -m benchmarks.kv_api [--rounds 5] [--seconds 2] [--works put get lock members ...]
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import grampus
-from benchmarks import kv_members, kv_watchers
+from benchmarks import kv_coordination, kv_members, kv_watchers
 from benchmarks.kv import running
 from benchmarks.kv_load import VALUE
 from benchmarks.kv_port import Cluster
@@ -158,8 +159,26 @@ def compare(loads: dict[str, Load], rounds: int) -> None:
     print(f"  Grampus has {elapsed} of etcd's rate, and {processor} per CPU second", flush=True)
 
 
-def missing() -> str:
-    tools = [f"{name} is not on PATH" for name in ("wrk", "benchmark") if not shutil.which(name)]
+def compare_puts_and_gets(
+    ours: Cluster, theirs: Cluster, token: str, options: argparse.Namespace
+) -> None:
+    # This warms both up, and creates the keys.
+    measure(grampus_load(ours, "put", 2, token))
+    measure(etcd_load(theirs, "put", 1))
+    asyncio.run(create_etcd_key(theirs))
+    for work, title in (("put", "puts"), ("get", "linearizable gets")):
+        if work in options.works:
+            print(f"{title}, {sum(CONNECTIONS)} connections")
+            loads = {
+                GRAMPUS: grampus_load(ours, work, options.seconds, token),
+                ETCD: etcd_load(theirs, work, options.seconds),
+            }
+            compare(loads, options.rounds)
+
+
+def missing(needs_tools: bool = True) -> str:
+    names = ("wrk", "benchmark") if needs_tools else ()
+    tools = [f"{name} is not on PATH" for name in names if not shutil.which(name)]
     return etcd.missing() or ", ".join(tools)
 
 
@@ -167,27 +186,23 @@ def main(argv: Sequence[str] = ()) -> None:
     parser = argparse.ArgumentParser(description="Compare the HTTP API for keys with etcd.")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=int, default=2, help="length of one measurement")
-    works = ["put", "get", "watch", "members"]
+    works = ["put", "get", *kv_coordination.WORKS, "watch", "members"]
     parser.add_argument("--works", nargs="+", choices=works, default=works)
     options = parser.parse_args(argv)
-    if why := missing():
+    needs_tools = "put" in options.works or "get" in options.works
+    if why := missing(needs_tools):
         print(f"not measured: {why}")
         return
     print(subprocess.check_output(["etcd", "--version"], text=True).splitlines()[0], flush=True)
     with running("grampus", 3, None) as ours, running("etcd", 3, None) as theirs:
         token = create_token(ours)
-        # This warms both up, and creates the keys.
-        measure(grampus_load(ours, "put", 2, token))
-        measure(etcd_load(theirs, "put", 1))
-        asyncio.run(create_etcd_key(theirs))
-        for work, title in (("put", "puts"), ("get", "linearizable gets")):
-            if work in options.works:
-                print(f"{title}, {sum(CONNECTIONS)} connections")
-                loads = {
-                    GRAMPUS: grampus_load(ours, work, options.seconds, token),
-                    ETCD: etcd_load(theirs, work, options.seconds),
-                }
-                compare(loads, options.rounds)
+        if needs_tools:
+            compare_puts_and_gets(ours, theirs, token, options)
+        chosen = [each for name, each in kv_coordination.WORKS.items() if name in options.works]
+        if chosen:
+            our_store = kv_coordination.grampus_store(ours, leader_first(ours), token)
+            their_store = kv_coordination.etcd_store(theirs, leader_first(theirs))
+            asyncio.run(kv_coordination.compare(our_store, their_store, chosen, options.rounds))
         if "watch" in options.works:
             kv_watchers.compare(ours, urls_of(ours), token, theirs)
         if "members" in options.works:

@@ -133,6 +133,7 @@ class _Direct:
         self.subscribe = node.subscribe
 
     async def propose(self, commands: Sequence[bytes]) -> list[object]:
+        self._node._ledger.check_apply_version(commands)
         return await asyncio.to_thread(self._node.apply, commands)
 
     #: The node ends sessions with it.
@@ -203,7 +204,6 @@ class Node:
         return asyncio.run_coroutine_threadsafe(query, self.loop).result(10)  # type: ignore[arg-type]
 
     async def _propose(self, *commands: Command) -> list[object | Refusal]:
-        self._ledger.check_apply_version([encode_command(command) for command in commands])
         proposer = Proposer(_Direct(self))  # type: ignore[arg-type]
         return [(await proposer.propose(command))[0] for command in commands]
 

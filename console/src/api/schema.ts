@@ -1211,6 +1211,10 @@ export interface components {
             left_out: string;
             size: number;
         };
+        FirstKey: {
+            key: string;
+            value: string;
+        };
         FolderChangesAnswer: {
             cursor: string;
             entries: components["schemas"]["NoteEntry"][];
@@ -3390,6 +3394,8 @@ export interface components {
             /** @default null */
             instance: string | null;
             name: string;
+            /** @default null */
+            put: components["schemas"]["FirstKey"] | null;
             /** @default 10000 */
             ttl: number;
         };

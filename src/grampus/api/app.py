@@ -244,9 +244,12 @@ def create_app(
     for module in MODULES:
         app.router.routes.extend(module.router.routes)
     # Routes are matched one by one, and each cell of a notebook waits for the first of these.
-    # Anybody can send many requests to the second. Each dynamic call waits for the third. Every
-    # registered program uses the last two.
-    first = ("getFolderChanges", "login", "addCalls", "openSession", "keepAlive")
+    # Anybody can send many requests to the second. Each dynamic call waits for the third. Programs
+    # coordinate through the others.
+    first = (
+        "getFolderChanges", "login", "addCalls", "openSession", "keepAlive", "closeSession",
+        "takeLock", "giveUpLock", "changeKeys", "listKeys",
+    )  # fmt: skip
     app.router.routes.sort(key=lambda each: getattr(each, "operation_id", "") not in first)
     problems.install(app)
     ledger_tag.install(app)

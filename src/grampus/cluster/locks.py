@@ -25,7 +25,7 @@ from grampus.ledger.keys.commands import (
     PutOp,
     TxnDone,
 )
-from grampus.ledger.keys.limits import check_name
+from grampus.ledger.keys.limits import check_name, end_of_prefix
 from grampus.ledger.keys.queries import HistoryPage, Page
 from grampus.ledger.keys.values import KeyValue
 
@@ -69,7 +69,13 @@ async def acquire(keys: SessionKeys, name: str, patience: float) -> int:
     check_name(name, "lock")
     key = place_key(name, keys.session)
     is_ours = Compare(key, "session", "=", keys.session)
-    token = _token(await keys.txn((is_ours,), (GetOp(key),), (PutOp(key, b"", True), GetOp(key))))
+    queue = queue_prefix(name)
+    first_two = GetOp(queue, end_of_prefix(queue), 2)
+    done = await keys.txn((is_ours,), (GetOp(key),), (PutOp(key, b"", True), GetOp(key), first_two))
+    own, *in_line = (each for each in done.results if isinstance(each, GetDone))
+    token = own.items[0].created
+    if in_line == [own]:
+        return token  # The lock was free.
     predecessor: KeyValue | None = None
     try:
         async with asyncio.timeout(patience):
@@ -83,9 +89,7 @@ async def acquire(keys: SessionKeys, name: str, patience: float) -> int:
                 predecessor = _predecessor(found, token)
                 if predecessor is None:
                     return token
-                await _wait_for_release(
-                    keys, queue_prefix(name), (predecessor.key, key), revision + 1
-                )
+                await _wait_for_release(keys, queue, (predecessor.key, key), revision + 1)
     except TimeoutError:
         await keys.txn((Compare(key, "created", "=", token),), (DeleteOp(key),))
         holder = "another session" if predecessor is None else f"session {predecessor.session}"
@@ -130,13 +134,6 @@ async def _wait_for_release(
         if any(change.value is None and change.key in places for change in changes):
             return
         first = page.until + 1
-
-
-def _token(done: TxnDone) -> int:
-    """Returns the create revision of the place."""
-    got = done.results[-1]
-    assert isinstance(got, GetDone)
-    return got.items[0].created
 
 
 def _predecessor(places: Sequence[KeyValue], token: int) -> KeyValue | None:

@@ -24,7 +24,7 @@ import msgspec
 from grampus.domain.cluster.history import REVISIONS_PER_HISTORY
 from grampus.errors import Diverged, FolderError, Outdated, VersionMismatch
 from grampus.ledger import versions
-from grampus.ledger.access.put_series import PutSeries
+from grampus.ledger.access.key_series import KeySeries
 from grampus.ledger.actor import without_actor
 from grampus.ledger.batch import Batch
 from grampus.ledger.calls.commands import is_few_calls
@@ -174,7 +174,7 @@ class Ledger:
         with nullcontext() if self._in_transaction else self._db.transaction():
             space = Keyspace(batch, version)
             tx = RunTransaction(batch, self._graphs, space, version)
-            series = PutSeries(self._db)
+            series = KeySeries(self._db)
             for data in commands:
                 command = self._decode(index, data)
                 if (answer := series.apply(tx, command)) is not None:

@@ -59,9 +59,21 @@ def process_name() -> str:
     return f"{host_name()[:64]}-{os.getpid()}"
 
 
-def open_session(transport: Transport, name: str, ttl_ms: int, instance: str = "") -> int:
+class FirstKey(msgspec.Struct, frozen=True):
+    """A key that is written together with its session."""
+
+    key: str
+    value: bytes
+
+
+def open_session(
+    transport: Transport, name: str, ttl_ms: int, instance: str = "", put: FirstKey | None = None
+) -> int:
     """Returns the ID of a new session, or of the live one that has this `instance`."""
-    body = {"name": name, "ttl": ttl_ms, "instance": instance or secrets.token_hex(16)}
+    body: dict[str, object] = {"name": name, "ttl": ttl_ms}
+    body["instance"] = instance or secrets.token_hex(16)
+    if put is not None:
+        body["put"] = msgspec.to_builtins(put)
     return _decode(transport.request("POST", SESSIONS, body=body).content, _Opened).session
 
 
@@ -81,7 +93,9 @@ class Session(Closable):
     the background keeps it alive. Use a session from one thread at a time.
     """
 
-    def __init__(self, transport: Transport, name: str, ttl: float) -> None:
+    def __init__(
+        self, transport: Transport, name: str, ttl: float, put: FirstKey | None = None
+    ) -> None:
         """Creates the session on the servers. `ttl`: seconds after which it is over if no
         keep-alive was confirmed."""
         self._transport = transport
@@ -90,7 +104,7 @@ class Session(Closable):
         self._name, self._process = name, os.getpid()
         sent = self._clock.ticks()
         #: The id of the session in the cluster.
-        self.id = open_session(transport, name, self._ttl)
+        self.id = open_session(transport, name, self._ttl, put=put)
         #: True once the program has asked about the session after its loss, or has a callback.
         self._is_loss_known = False
         self._was_closed_alive = False

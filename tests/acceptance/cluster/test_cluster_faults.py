@@ -1,15 +1,19 @@
 """Servers that are killed, stopped and all started again while clients use keys: what each client
-was told can be explained by one key space that does one thing after the other."""
+was told can be explained by one key space that does one thing after the other. A lock never
+has two holders."""
 
 from __future__ import annotations
 
 import time
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from tests.acceptance.lockers import taking_turns
 from tests.acceptance.recorder import Crew, last_look
 from tests.support.processes.cluster import Site, site
+from tests.support.processes.node import until
 from tests.support.simulators.linearizability.checker import assert_linearizable
 
 pytestmark = [pytest.mark.more_seeds, pytest.mark.raft, pytest.mark.timeout(300)]
@@ -20,9 +24,13 @@ ANSWERS = 40
 def test_what_clients_were_told_under_faults_is_linearizable(tmp_path: Path) -> None:
     with site(tmp_path) as ground:
         ground.grow()
-        with Crew(lambda: ground.client(timeout=3.0)) as crew:
+        open_client = partial(ground.client, timeout=3.0)
+        with Crew(open_client) as crew, taking_turns(open_client) as turns:
             crew.go_on(ANSWERS)
+            until(lambda: turns)
             _kill_the_leader(ground, crew)
+            before = len(turns)
+            until(lambda: len(turns) > before + 3)
             _kill_a_follower(ground, crew)
             _stop_the_leader(ground, crew)
             _hold_a_follower_for_long(ground, crew)

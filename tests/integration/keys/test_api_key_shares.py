@@ -39,6 +39,9 @@ def test_a_full_share_stops_only_its_user_who_can_clean_up(tmp_path: Path, monke
         await task.do("PUT", "/kv//ml_c/big", bytes(17_000))
         refusal = problem_of(await task.send("PUT", "/kv//ml_c/x", bytes(999)), 409, "conflict")
         assert "the tasks of ml_*" in refusal["detail"]
+        with_key = {"name": "s", "put": {"key": "/ml_c/x", "value": "A" * 1332}}
+        problem_of(await task.send("POST", "/sessions", with_key), 409, "conflict")
+        assert await root.list("/sessions") == []
         keys, _ = await node.reads.query(read_usage)
         assert ["the tasks of ml_*" in each.cause for each in judge_usage(keys)] == [True]
         assert (

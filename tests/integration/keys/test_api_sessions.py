@@ -66,6 +66,40 @@ def test_a_key_goes_with_its_session(tmp_path: Path) -> None:
     play(tmp_path, scenario)
 
 
+def test_a_session_and_its_first_key_are_written_together_and_once(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        log, first = node.status._log, {"key": "/a", "value": "MQ=="}
+        before = log.applied_index
+        session = await begin(node, instance="i" * 16, put=first)
+        assert log.applied_index == before + 1
+        assert await begin(node, instance="i" * 16, put=first | {"value": "Mg=="}) == session
+        key = (await node.client.get(KEY)).json()
+        assert (key["value"], key["session"]) == ("MQ==", session)
+        for refused, status in (("/grampus/services/x", 409), ("", 422), ("k" * 513, 413)):
+            body = {"name": "s", "put": {"key": refused, "value": ""}}
+            assert (await node.client.post(SESSIONS, json=body)).status_code == status
+        assert len((await node.client.get(SESSIONS)).json()["items"]) == 1
+        await node.client.delete(f"{SESSIONS}/{session}")
+        problem_of(await node.client.get(KEY), 404, "not-found")
+
+    play(tmp_path, scenario)
+
+
+def test_a_free_lock_and_its_release_take_one_commit_each_and_no_read(tmp_path, monkeypatch):
+    async def scenario(node: Node) -> None:
+        await upgrade(node)
+        anna = await add_user(node, "anna", "author", "etl_*")
+        await add_user(node, "max", "author", "ml_*")
+        session = (await anna.do("POST", "/sessions", {"name": "s"}))["session"]
+        before = node.status._log.applied_index
+        monkeypatch.setattr(node.app.state.shared.backend.keys, "_prepare_read", None)
+        assert (await anna.do("POST", f"/locks/job?session={session}&wait=20000"))["held"]
+        await anna.do("DELETE", f"/locks/job?session={session}")
+        assert node.status._log.applied_index == before + 2
+
+    play(tmp_path, scenario)
+
+
 def test_a_session_lives_as_long_as_it_is_kept(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         session, silent = await begin(node, ttl=1_000), await begin(node, ttl=1_000)

@@ -39,6 +39,8 @@ HEADERS = [
     "Folded: a\r\n b", "Content-Length: -1", "Content-Length: +1", "Content-Length: 0",
     "Transfer-Encoding: gzip", "Authorization: Bearer second", "Expect: 100-continue",
     "Grampus-Run: none", "Grampus-Run: r1", "Grampus-Cluster: other", "Grampus-Connection: 1 a 2",
+    "Content-Range: bytes 0-0/9", 'If-Match: "0"', 'If-Match: W/"1"', f'If-Match: "{"9" * 18}"',
+    'If-Match: "1"\r\nIf-None-Match: *',
 ]  # fmt: skip
 
 
@@ -119,6 +121,12 @@ async def all_requests(node: Node) -> list[bytes]:
     places = ["a", "/grampus/x", "/grampus/people/anna/x"]
     cases = [
         *itertools.product(places, tokens, [""]),
+        *(
+            (key, token, "If-None-Match: *")
+            for key in ("new", *places[1:])
+            for token in tokens[1::4]
+        ),
+        *itertools.product(["a?session=7", "%FF", "missing"], [anna.token], ['If-Match: "1"']),
         *itertools.product(KEYS, [anna.token], [""]),
         *itertools.product(["a"], [anna.token], HEADERS),
     ]
@@ -224,11 +232,53 @@ def test_an_ordinary_client_needs_neither_h11_nor_the_router(tmp_path, monkeypat
         seen = {"Grampus-Seen": written.headers["Grampus-Seen"]}
         assert (await client.get("/api/v1/kv/a", headers=seen)).json()["value"] == "MQ=="
         assert (await client.get("/api/v1/kv/b")).status_code == 404
+        for condition in ({"If-Match": written.headers["ETag"]}, {"If-None-Match": "*"}):
+            key = "a" if "If-Match" in condition else "b"
+            for expected in (200, 412):
+                put = await client.put(f"/api/v1/kv/{key}", content=b"2", headers=condition)
+                assert put.status_code == expected
         async with client.stream("GET", "/api/v1/kv?watch=true&from=1") as stream:
             async for line in stream.aiter_lines():
                 if '"key":"a"' in line:
                     break
         running.cancel()
+
+    play_live(tmp_path, scenario)
+
+
+def test_a_fragment_does_not_replace_a_value(tmp_path) -> None:
+    async def scenario(node: Node, client: httpx.AsyncClient) -> None:
+        async with batching(node):
+            await ask(client, request("PUT", "a", body="whole"))
+            fragment = request("PUT", "a", header="Content-Range: bytes 0-0/5", body="W")
+            assert status(await ask(client, fragment)) == 400
+        assert (await client.get("/api/v1/kv/a")).json()["value"] == "d2hvbGU="
+
+    play_live(tmp_path, scenario)
+
+
+@pytest.mark.parametrize("change", ["put", "delete"])
+def test_a_condition_is_tried_again_if_its_key_changes_before_the_refusal(
+    tmp_path, monkeypatch, change
+) -> None:
+    """The refusal must not contradict itself, or show a new value to a revoked token."""
+
+    async def scenario(node: Node, client: httpx.AsyncClient) -> None:
+        keys = node.app.state.shared.backend.keys
+        anna, get = await add_user(node, "anna", "author", "*"), keys.get
+
+        async def get_later(key, view):
+            if change == "put":
+                await revoke(node, anna)
+            await (keys.put(key, b"secret") if change == "put" else keys.delete(key))
+            return await get(key, view)
+
+        await upgrade(node)
+        await keys.put(b"a", b"old")
+        monkeypatch.setattr(keys, "get", get_later)
+        async with batching(node):
+            answer = await ask(client, request("PUT", "a", anna.token, "If-None-Match: *", "new"))
+        assert status(answer) == (401 if change == "put" else 200)
 
     play_live(tmp_path, scenario)
 

@@ -33,7 +33,8 @@ TIMES_AND_IDS = re.compile(rb"(?<=date: )[^\r]+|\d{4}-\d\d-\d\d[T ]?[\d:.]*|\b[a
 HOUR_MS = 3_600_000
 KEYS = ["/a", "/b", "/grampus/x", "/grampus/people/anna/x"]
 SENDERS = ["node", "anna", "bob", "task"]
-MOVES = ["put"] * 8 + ["get"] * 8 + ["watch"] * 2 + ["role", "role", "revoke", "expire", "end"]
+MOVES = ["put"] * 12 + ["get"] * 6 + ["watch"] * 2 + ["role", "role", "revoke", "expire", "end"]
+MOVES += ["delete"]
 
 
 def watch_request(token, query=""):
@@ -88,14 +89,22 @@ class History:
             headers = await people.add_token(self.node, name, expires=self.now() + HOUR_MS)
             self.tokens[name] = headers["Authorization"].split()[1]
 
+    async def draw_condition(self, draw, key):
+        item = (await self.node.app.state.shared.backend.keys.get(key.encode())).item
+        revision = item.modified if item else 1
+        matches = [f'If-Match: "{each}"' for each in (revision, revision, revision + 1)]
+        return draw.choice(["", "", "", "If-None-Match: *", *matches])
+
     async def move(self, draw):
         kind, who, user = draw.choice(MOVES), draw.choice(SENDERS), draw.choice(["anna", "bob"])
-        if kind in ("put", "get"):
+        if kind in ("put", "get", "delete"):
             # Mostly, a sender keeps to one connection.
             own = SENDERS.index(who) if draw.random() < 0.8 else draw.randrange(len(SENDERS))
             reader, writer = self.connections[own]
             body = "v" * draw.choice([1, 10, 2000]) if kind == "put" else ""
-            writer.write(request(kind.upper(), draw.choice(KEYS), self.tokens[who], body=body))
+            key = draw.choice(KEYS)
+            condition = await self.draw_condition(draw, key) if kind == "put" else ""
+            writer.write(request(kind.upper(), key, self.tokens[who], condition, body))
             self.seen.append(answer := await response(reader))
             if status(answer) == 401 and draw.random() < 0.5:
                 await self.renew(who)
@@ -161,7 +170,7 @@ def test_both_paths_agree_while_rights_change(tmp_path, monkeypatch, seed):
     for one, other in zip(short, record(tmp_path / "ordinary", seed), strict=True):
         assert one == other
     answers = [each for each in short if isinstance(each, bytes) and each.startswith(b"HTTP")]
-    assert set(map(status, answers)) >= {200, 401, 403}
+    assert set(map(status, answers)) >= {200, 401, 403, 412}
 
 
 @pytest.mark.parametrize("history", ["kept", "compacted"])

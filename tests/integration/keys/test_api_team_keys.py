@@ -27,6 +27,8 @@ def requests_for(name: str, session: int) -> list[tuple[str, str, object]]:
         found += [("PUT", f"/kv/{key}", b"1"), ("GET", f"/kv/{key}", None)]
         found += [("GET", f"/kv?prefix={key}", None), ("DELETE", f"/kv/{key}", None)]
         found += [("DELETE", f"/kv?prefix={key}", None)]
+        if not key.startswith("/locks/"):
+            found += [("POST", "/sessions", {"name": "s", "put": {"key": key, "value": ""}})]
         found += [("POST", "/kv:txn", {"compare": [{"key": key, "version": 0}]})]
         for op in ({"put": {"key": key, "value": ""}}, {"get": {"prefix": key}}):
             found += [("POST", "/kv:txn", {"else": [op]})]
@@ -166,6 +168,25 @@ def test_a_session_is_only_for_its_team(tmp_path: Path, keep_alives) -> None:
             await owner.do("DELETE", f"/sessions/{id}")
 
     play_live(tmp_path, scenario)
+
+
+def test_breaking_a_lock_takes_the_right_to_all_keys_of_its_session(
+    tmp_path: Path,
+) -> None:
+    async def scenario(node: Node) -> None:
+        await upgrade(node)
+        anna = await add_user(node, "anna", "author", "etl_*")
+        max = await add_user(node, "max", "author", "ml_*")
+        body = {"name": "s", "put": {"key": "/members/etl_api/1", "value": ""}}
+        id = (await anna.do("POST", "/sessions", body))["session"]
+        lock = f"/locks/common?session={id}"
+        assert (await anna.do("POST", f"{lock}&wait=20000"))["held"]
+        problem_of(await max.send("DELETE", lock), 403, "forbidden")
+        over_it = {"name": "s", "put": {"key": f"/locks/common/{id:016x}", "value": ""}}
+        problem_of(await max.send("POST", "/sessions", over_it), 403, "forbidden")
+        await anna.do("DELETE", lock)
+
+    play(tmp_path, scenario)
 
 
 def test_the_session_of_a_key_with_a_ttl_is_for_its_writers(tmp_path: Path, keep_alives) -> None:

@@ -20,6 +20,7 @@ UNRELEASED = [
     "unit/ledger/test_every_tick.py",
     "unit/ledger/test_ledger_exposure.py",
     "unit/ledger/test_ledger_held_users.py",
+    "unit/ledger/test_ledger_lock_keys.py",
     "unit/ledger/test_ledger_ownership.py",
     "unit/ledger/test_ledger_vault_choices.py",
     "unit/ledger/test_repairs.py",

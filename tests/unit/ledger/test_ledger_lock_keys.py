@@ -6,6 +6,8 @@ from grampus.cluster.locks import place_key
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.keys import holders
 from grampus.ledger.keys.commands import (
+    BeginSession,
+    BeginWithKey,
     Delete,
     DeleteOp,
     EndSession,
@@ -108,3 +110,10 @@ def test_the_session_of_a_user_expires_with_its_lock():
     line.ledger.database.execute("UPDATE cluster_session SET user = 'anna'")
     line.ask(EndSession(7, line.holder, "silent"))
     assert line.first() == (line.waiter, 7)
+
+
+def test_the_first_key_of_a_new_session_breaks_a_lock_like_any_put():
+    line = Line()
+    line.ask(BeginWithKey(BeginSession(9, "new", "new", 9000), line.key, b"x"))
+    assert line.first() == (line.holder, 2)
+    assert line.revoked() == [line.holder]

@@ -1,4 +1,4 @@
-"""A series of puts leaves the ledger as the same puts do one by one."""
+"""A series of changes of keys leaves the ledger as the same commands do one by one."""
 
 import random
 
@@ -10,15 +10,38 @@ from grampus.domain.access.roles import Grant, Role
 from grampus.ledger import versions
 from grampus.ledger.access import audit
 from grampus.ledger.access.commands import AddPerson, CreateApiToken, GrantRole, RevokeApiToken
-from grampus.ledger.access.put_series import PutSeries
+from grampus.ledger.access.key_series import KeySeries
 from grampus.ledger.actor import As
 from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.keys.commands import BeginSession, Origin, Put
+from grampus.ledger.keys.commands import (
+    BeginSession,
+    BeginWithKey,
+    Compare,
+    Delete,
+    EndSession,
+    Origin,
+    Put,
+    PutOp,
+    Txn,
+)
 from grampus.ledger.ledger import Ledger
 from tests.support.examples import examples
 
 encode = msgspec.msgpack.encode
 USERS = ("anna", "bob")
+
+
+def draw_change(draw, at):
+    origin = Origin(draw.randrange(1, 30)) if draw.random() < 0.15 else None
+    key, begin = b"k%d" % draw.randrange(3), BeginSession(at, f"i{draw.randrange(9)}", "s", 9000)
+    others = [
+        Txn(at, (Compare(key, "version", "=", 0),), (PutOp(key, b"new"),), (), origin),
+        Delete(at, key, b"", origin),
+        begin,
+        BeginWithKey(begin, key, b"first"),
+        EndSession(at, draw.randrange(1, 30), "closed"),
+    ]
+    return draw.choice([Put(at, key, b"v", origin, origin is not None)] * 5 + others)
 
 
 def entries_of(seed):
@@ -44,8 +67,7 @@ def entries_of(seed):
                 )
             elif number > 25 and draw.random() < 0.05:
                 entry.append(RevokeApiToken(at, user))
-            origin = Origin(draw.randrange(1, 8)) if draw.random() < 0.15 else None
-            put = encode(Put(at, b"k%d" % draw.randrange(3), b"v", origin, origin is not None))
+            put = encode(draw_change(draw, at))
             put = put[:-3] if draw.random() < 0.03 else put
             entry.append(As(at, user, user, user, stamps[user], "", "putKey", "keys", put))
         stamps |= yield [encode(each) for each in entry]
@@ -75,5 +97,5 @@ def test_answers_events_and_rows_are_the_same(monkeypatch, seed):
     in_series = replay(seed)
     assert max(counts) > 2
     assert in_series[1] >= {"ok", "no-session"}
-    monkeypatch.setattr(PutSeries, "begin", lambda *_: None)
+    monkeypatch.setattr(KeySeries, "begin", lambda *_: None)
     assert replay(seed) == in_series

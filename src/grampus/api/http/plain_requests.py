@@ -1,7 +1,7 @@
 """Reads plain requests for keys, at a fraction of h11's cost.
 
 Rule: this module refuses nothing. It recognizes a strict subset of HTTP/1.1, and leaves everything
-else to h11: a head that arrives in pieces, chunks, `Expect`, upgrades, conditions, and whatever is
+else to h11: a head that arrives in pieces, chunks, `Expect`, upgrades, ranges, and whatever is
 malformed.
 """
 
@@ -16,13 +16,13 @@ from msgspec import Struct
 
 from grampus.ledger.keys.limits import VALUE_LIMIT
 
-SEEN = b"grampus-seen"
+SEEN, IF_MATCH, IF_NONE_MATCH = b"grampus-seen", b"if-match", b"if-none-match"
 _MAX_HEAD_BYTES = 4096
 _REQUEST_LINE = re.compile(rb"(GET|PUT) (/api/v1/kv[/?][!-~]{0,2000}) HTTP/1\.1\r\n")
 _HEADER = re.compile(rb"([A-Za-z0-9-]+): ([!-~](?:[ -~]*[!-~])?)")
-_NOT_PLAIN = frozenset({b"transfer-encoding", b"expect", b"upgrade", b"if-match", b"if-none-match"})
+_NOT_PLAIN = frozenset({b"transfer-encoding", b"expect", b"upgrade", b"content-range"})
 #: The headers that say nothing about the sender, and change from one request to the next.
-_CHANGING = (b"content-length", SEEN)
+_CHANGING = (b"content-length", SEEN, IF_MATCH, IF_NONE_MATCH)
 
 
 class Headers(Struct, frozen=True):

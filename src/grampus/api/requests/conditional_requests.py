@@ -15,6 +15,7 @@ from grampus.api.schemas.keys.keys import key_answer
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.errors import InvalidInput, Problem
 from grampus.ledger.keys.commands import Compare, GetDone, GetOp, Op, Origin, TxnDone
+from grampus.ledger.keys.values import KeyValue
 
 #: Maximum length of these headers, in characters.
 MAX_HEADER_LENGTH = 512
@@ -88,7 +89,7 @@ async def write_if(
         assert isinstance(got, GetDone)
         now = got.items[0].modified if got.items else 0
         if wanted is None or now == at or now not in wanted:
-            raise _failed(key, done.revision, got)
+            raise condition_failed(key, done.revision, got.items[0] if got.items else None)
         at = now
 
 
@@ -101,12 +102,12 @@ def _not_at(key: bytes, if_none_match: str | None) -> list[Compare]:
     return [Compare(key, "modified", "!=", tag) for tag in tags]
 
 
-def _failed(key: bytes, revision: int, got: GetDone) -> HttpProblem:
+def condition_failed(key: bytes, revision: int, item: KeyValue | None) -> HttpProblem:
     name = key.decode()
-    if not got.items:
+    if item is None:
         detail, current = f"{name} does not exist", None
     else:
-        current = key_answer(got.items[0])
+        current = key_answer(item)
         detail = f"{name} exists, at revision {current.mod_revision}"
     more = {"revision": revision, "current": current}
     return HttpProblem("precondition-failed", detail, more=more)

@@ -96,11 +96,16 @@ def may_use_sessions_of(rights: Rights, owner: Owner) -> bool:
     return any(rights.caller.may(_common_role(rights), each) for each in owner.patterns)
 
 
+def owns_session(rights: Rights, keys: ClusterServer, session: int) -> bool:
+    """Waits for nothing, so it may be False for a session that another server has just opened."""
+    return bool(rights.caller.account) and keys.owner_of(session) == rights.caller.account
+
+
 async def check_session(rights: Rights, keys: ClusterServer, session: int | None) -> None:
     """Raises Forbidden unless the caller may keep a session alive and give it keys. One without an
     owner is for all who may write its keys. Reads only from this server, so that a keep-alive waits
     for nothing else."""
-    if session is None or may_use_all_sessions(rights):
+    if session is None or may_use_all_sessions(rights) or owns_session(rights, keys, session):
         return
     owner, owned = await keys.query(partial(read_owner_and_keys, id=session), View(stale=True))
     _check_owner(rights, session, owner)

@@ -1,4 +1,4 @@
-"""Answers plain puts, gets and watches of keys without h11, FastAPI or a task for each request.
+"""Answers plain and conditional puts, gets and watches of keys without h11 or FastAPI.
 
 Rule: a client can't tell this path from the ordinary one in `routes/keys/kv.py`. It uses the same
 checks, limits and commands, and writes the same responses. It hands over whatever is unusual or

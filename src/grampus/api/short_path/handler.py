@@ -11,12 +11,27 @@ from starlette.types import Message
 
 from grampus.api.compression import MIN_BYTES, Compression
 from grampus.api.http.plain_connection import PlainConnection
-from grampus.api.http.plain_requests import SEEN, Head, encode_chunk, encode_headers, encode_status
+from grampus.api.http.plain_requests import (
+    IF_MATCH,
+    IF_NONE_MATCH,
+    SEEN,
+    Head,
+    encode_chunk,
+    encode_headers,
+    encode_status,
+)
 from grampus.api.http.request_guard import COMMON_HEADERS
 from grampus.api.http.server_list import CONNECTION
 from grampus.api.identity.on_behalf import as_caller, is_stale, signs_keys
 from grampus.api.problems import error_response
-from grampus.api.rights.keys import check_list, check_read, check_write, may_use_all_sessions
+from grampus.api.requests.conditional_requests import condition_failed
+from grampus.api.rights.keys import (
+    check_list,
+    check_read,
+    check_write,
+    may_use_all_sessions,
+    owns_session,
+)
 from grampus.api.routes.keys import kv
 from grampus.api.routes.runs.streams import SSE
 from grampus.api.schemas.keys.keys import encode_key
@@ -30,13 +45,16 @@ from grampus.domain.service import INTERPRETER_KEYS
 from grampus.errors import GrampusError, NotFound
 from grampus.http_client.author import NO_RUN, RUN_HEADER
 from grampus.ledger.commands import Refusal
-from grampus.ledger.keys.commands import Origin, Written
+from grampus.ledger.keys.commands import Compare, Origin, PutOp, TxnDone, Written
 from grampus.ledger.keys.limits import check_key
 
 _KEYS = b"/api/v1/kv/"
 #: The only query of a put that needs no validation. Every registration has it.
 _SESSION = re.compile(rb"session=([1-9][0-9]{0,17})")
 _RUN, _NO_RUN, _RAW = RUN_HEADER.lower().encode(), NO_RUN.encode(), kv.RAW.encode()
+_REVISION_TAG = re.compile(rb'"([1-9][0-9]{0,17})"')
+#: A body may contain options.
+_UNUSUAL_FOR_READS = frozenset({b"content-length", IF_MATCH, IF_NONE_MATCH})
 _JSON = b"application/json"
 _OK = (
     b'HTTP/1.1 200 OK\r\n%sgrampus-seen: %s:%d\r\netag: "%d"\r\ncontent-length: %d\r\n'
@@ -107,8 +125,8 @@ class Handler:
         try:
             if head.method == b"PUT":
                 self._start_put(body)
-            elif b"content-length" in head.headers.by_name:
-                raise Unusual  # The body may contain options.
+            elif not _UNUSUAL_FOR_READS.isdisjoint(head.headers.by_name):
+                raise Unusual
             elif head.target.startswith(_KEYS):
                 self._start_get()
             else:
@@ -129,18 +147,27 @@ class Handler:
         if not writes.is_running:
             raise Unusual
         rights = self._sender.rights_for("putKey")
-        if session and not may_use_all_sessions(rights):
-            raise Unusual  # It takes a read to find the session's owner.
-        check_write(rights, key)
         origin = Origin(int(session[1])) if session else None
-        command = writes.put(key, value, origin, origin is not None)
+        if origin and not (
+            may_use_all_sessions(rights) or owns_session(rights, self._keys, origin.session)
+        ):
+            raise Unusual
+        check_write(rights, key)
+        self._key = key
+        if condition := _condition_of(key, self._head.headers.by_name):
+            # Few transactions that read fit into a proposal, so this one reads nothing.
+            command = writes.txn([condition], [PutOp(key, value, origin is not None)], [], origin)
+        else:
+            command = writes.put(key, value, origin, origin is not None)
         if signs_keys(caller):
             now = self._path.state.backend.clock.now()
             command = as_caller(caller, now, "putKey", "keys", command)
         writes.add(command, self._on_written)
 
     def _on_written(self, answer: object) -> None:
-        if isinstance(answer, Written):
+        if isinstance(answer, TxnDone) and not answer.succeeded:
+            self._connection.spawn(self._refuse_put(answer.revision))
+        elif isinstance(answer, Written | TxnDone):
             revision = answer.revision
             self._respond_ok(revision, revision, _JSON, b'{"revision":%d}' % revision)
         elif is_stale(answer):
@@ -149,6 +176,25 @@ class Handler:
             error = error_of(answer) if isinstance(answer, Refusal) else answer
             assert isinstance(error, GrampusError)
             self._respond_error(error)
+
+    async def _refuse_put(self, failed_at: int) -> None:
+        """Responds with the key that has failed the condition, unless that has changed since."""
+        try:
+            view = View(stale=True, seen=Seen(self._keys.history, failed_at))
+            got = await self._keys.get(self._key, view)
+        except GrampusError:
+            self._hand_over()
+            return
+        if got.item is None:
+            is_certain = IF_MATCH in self._head.headers.by_name
+        else:
+            is_certain = got.item.modified <= failed_at
+        if is_certain:
+            request = Request(self._connection.scope_of(self._head))
+            problem = condition_failed(self._key, got.revision, got.item)
+            await self._respond(error_response(request, problem))
+        else:
+            self._hand_over()  # Nothing was written.
 
     # gets
 
@@ -271,6 +317,18 @@ class Handler:
     def _hand_over(self) -> None:
         self._path.guard.leave()
         self._connection.hand_over()
+
+
+def _condition_of(key: bytes, headers: dict[bytes, bytes]) -> Compare | None:
+    """Raises Unusual, unless the condition names one revision, or that the key must be new."""
+    match headers.get(IF_MATCH), headers.get(IF_NONE_MATCH):
+        case None, None:
+            return None
+        case None, b"*":
+            return Compare(key, "version", "=", 0)
+        case bytes(tag), None if revision := _REVISION_TAG.fullmatch(tag):
+            return Compare(key, "modified", "=", int(revision[1]))
+    raise Unusual
 
 
 def _key_and_query(target: bytes) -> tuple[bytes, bytes]:

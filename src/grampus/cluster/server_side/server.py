@@ -15,6 +15,8 @@ from contextlib import aclosing
 from functools import partial
 from typing import TypeVar
 
+from msgspec.structs import replace
+
 from grampus.clock import Clock
 from grampus.cluster import locks
 from grampus.cluster.client_side.messages import NOW, Got, Seen, View
@@ -33,6 +35,7 @@ from grampus.errors import (
 )
 from grampus.ledger.keys.commands import (
     BeginSession,
+    BeginWithKey,
     Compare,
     Deleted,
     DeleteOp,
@@ -50,6 +53,7 @@ from grampus.ledger.keys.limits import (
     check_name,
     check_prefix,
     check_ttl,
+    check_value,
     end_of_prefix,
 )
 from grampus.ledger.keys.queries import HistoryPage, KeyQueries, Page
@@ -376,12 +380,10 @@ class ClusterServer:
         node that requests it: the number of its sessions is limited, and its instances are separate
         from those of other nodes. It is "" for a user.
         """
-        check_name(name, "session")
-        check_ttl(ttl)
-        instance = instance or self._entropy(16).hex()
+        begin = self._new_session(name, ttl, instance)
         if not owner:
-            return await self._begin(BeginSession(self._clock.now(), instance, name, ttl))
-        instance = f"{owner}/{instance}"
+            return await self._begin(begin)
+        instance = f"{owner}/{begin.instance}"
         opened = self._reads.session_instances(owner, MAX_SESSIONS_PER_NODE)
         known = {*opened, *self._opening.get(owner, ())}
         if len(known) >= MAX_SESSIONS_PER_NODE and instance not in known:
@@ -392,7 +394,7 @@ class ClusterServer:
         opening = self._opening.setdefault(owner, Counter())
         opening[instance] += 1
         try:
-            return await self._begin(BeginSession(self._clock.now(), instance, name, ttl))
+            return await self._begin(replace(begin, instance=instance))
         finally:
             opening[instance] -= 1
             if not opening[instance]:
@@ -400,7 +402,21 @@ class ClusterServer:
             if not opening:
                 self._opening.pop(owner, None)
 
-    async def _begin(self, command: BeginSession) -> int:
+    async def open_session_with_key(
+        self, name: str, ttl: int, instance: str | None, key: bytes, value: bytes
+    ) -> int:
+        """Opens a user's session and puts an ephemeral key, in one commit. Raises VersionMismatch
+        while a server is older."""
+        check_key(key)
+        check_value(value)
+        return await self._begin(BeginWithKey(self._new_session(name, ttl, instance), key, value))
+
+    def _new_session(self, name: str, ttl: int, instance: str | None) -> BeginSession:
+        check_name(name, "session")
+        check_ttl(ttl)
+        return BeginSession(self._clock.now(), instance or self._entropy(16).hex(), name, ttl)
+
+    async def _begin(self, command: BeginSession | BeginWithKey) -> int:
         answer = await self.writes.propose(encoded(command))
         assert isinstance(answer, int)
         return answer
@@ -410,6 +426,12 @@ class ClusterServer:
         was not confirmed.
         """
         await self.sessions.keep_alive(session)
+
+    def owner_of(self, session: int) -> str:
+        """Returns a session's owner, which never changes; "" if it has none, or this server doesn't
+        know it."""
+        found = self._reads.session(session)
+        return "" if found is None else found.owner
 
     async def session_keys(self, session: int) -> list[bytes]:
         """Returns the keys that end with a session."""

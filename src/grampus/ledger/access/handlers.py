@@ -25,7 +25,7 @@ from grampus.ledger.access.rows import node_token_number
 from grampus.ledger.access.scopes import account_of
 from grampus.ledger.actor import NO_STAMP, STALE_RIGHTS, As
 from grampus.ledger.commands import Refusal
-from grampus.ledger.keys.commands import Put
+from grampus.ledger.keys.commands import decode_change
 from grampus.ledger.keys.handlers import HANDLERS as KEY_HANDLERS
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import RetryRun
@@ -44,10 +44,10 @@ def apply_as(handlers: Handlers, tx: RunTransaction, actor: As) -> object:
     if not actor.command:
         _record(tx.db, actor, actor.target, "ok", False)
         return "recorded"
-    # Looking up the decoder for all commands would take much of a put's time.
-    kinds = (Put,) if actor.command[1:8] == b"\xa6kv-put" else (*KEY_HANDLERS, *handlers)
     try:
-        inner = decoder_of(kinds).decode(actor.command)
+        # Looking up the decoder for all commands would take much of a put's time.
+        inner = decode_change(actor.command)
+        inner = inner or decoder_of((*KEY_HANDLERS, *handlers)).decode(actor.command)
     except msgspec.MsgspecError:
         return Refusal("conflict", "this needs the newest Grampus on every server")
     before = len(tx.batch.events)

@@ -33,9 +33,8 @@ from grampus.ledger.keys.values import SessionBegan, SessionOver, SessionRevoked
 def begin(space: Keyspace, command: BeginSession) -> int | Refusal:
     """Starts a session, or returns the id of the session with the same `instance`."""
     db, batch = space.db, space.batch
-    known = db.value("SELECT id FROM cluster_session WHERE instance = ?", (command.instance,))
-    if known is not None:
-        return int(known)
+    if (known := find_session(space, command.instance)) is not None:
+        return known
     if space.has_shares and (refusal := refuse_session(space, command.instance)):
         return refusal
     if refusal := _refuse_lifetime(space, command.instance):
@@ -52,6 +51,12 @@ def begin(space: Keyspace, command: BeginSession) -> int | Refusal:
     if space.account:
         db.execute("UPDATE cluster_session SET account = ? WHERE id = ?", (space.account, session))
     batch.events.append(SessionBegan(session, command.at, command.name, command.ttl))
+    return session
+
+
+def find_session(space: Keyspace, instance: str) -> int | None:
+    sql = "SELECT id FROM cluster_session WHERE instance = ?"
+    session: int | None = space.db.value(sql, (instance,))
     return session
 
 

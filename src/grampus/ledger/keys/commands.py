@@ -11,12 +11,13 @@ new apply version on. `at` is the wall time of the proposer in milliseconds. The
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import ClassVar, Literal
 
 import msgspec
 from msgspec import Struct
 
 from grampus.domain.scalars.integers import Count
+from grampus.ledger.apply_versions import FIRST_KEY_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.keys.join_token_commands import TokenCommand
 from grampus.ledger.keys.values import KeyValue
@@ -120,6 +121,19 @@ class BeginSession(
     ttl: int
 
 
+class BeginWithKey(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="kv-begin-put"
+):
+    """Starts a session and puts an ephemeral key, or does neither. Answer: the session's id. A
+    repeated command gets the same session, and puts nothing."""
+
+    needs: ClassVar[int] = FIRST_KEY_VERSION
+
+    begin: BeginSession
+    key: bytes
+    value: bytes
+
+
 class EndSession(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="kv-end"):
     """Ends a session, and deletes its keys. Answer: "ended"."""
 
@@ -136,7 +150,9 @@ class Compact(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, 
     before: int
 
 
-Command = Put | Delete | Txn | BeginSession | EndSession | Compact | TokenCommand
+#: What clients do to keys and sessions.
+Change = Put | Delete | Txn | BeginSession | BeginWithKey | EndSession
+Command = Change | Compact | TokenCommand
 
 # Answers.
 
@@ -175,7 +191,7 @@ Answer = Written | Deleted | TxnDone | Refusal
 
 _ENCODER = msgspec.msgpack.Encoder()
 _ANSWERS = msgspec.msgpack.Decoder(Answer)
-_TXN = msgspec.msgpack.Decoder(Txn)
+_CHANGES = msgspec.msgpack.Decoder(Change)
 
 
 def encode_command(command: Command) -> bytes:
@@ -191,21 +207,37 @@ def decode_answer(data: bytes) -> Answer:
     return answer
 
 
-#: Largest size in bytes, and number of comparisons and operations, of a small transaction.
-SMALL_BYTES, SMALL_OPS = 4096, 4
+def decode_change(data: bytes) -> Change | None:
+    """Returns None for any other command, and for one that is malformed."""
+    try:
+        change: Change = _CHANGES.decode(data)
+    except msgspec.MsgspecError:
+        return None
+    return change
+
+
+#: The limits of a small transaction: its bytes, its comparisons and operations, and the keys of
+#: each range that it reads.
+SMALL_BYTES, SMALL_OPS, SMALL_RANGE = 4096, 5, 2
 
 
 def is_small_key_command(data: bytes) -> bool:
-    """Returns True if the encoded command reads and changes a few keys at most: a put, or a small
-    transaction such as a compare-and-set."""
-    tag = data[1:8]
-    if tag == b"\xa6kv-put":
+    """Returns True if the encoded command reads and changes a few keys at most: a put, the deletion
+    of one key, a new session, or a small transaction such as a compare-and-set."""
+    if data[1:8] == b"\xa6kv-put":
         return True
-    return tag == b"\xa6kv-txn" and len(data) <= SMALL_BYTES and _is_small_txn(_TXN.decode(data))
+    if data[2:5] != b"kv-" or len(data) > SMALL_BYTES:
+        return False
+    match decode_change(data):
+        case Txn(compare=compare, then=then, orelse=orelse):
+            ops = (*then, *orelse)
+            return len(compare) + len(ops) <= SMALL_OPS and all(map(_is_small, ops))
+        case Delete(end=b"") | BeginSession() | BeginWithKey():
+            return True
+    return False
 
 
-def _is_small_txn(txn: Txn) -> bool:
-    ops = (*txn.then, *txn.orelse)
-    return len(txn.compare) + len(ops) <= SMALL_OPS and not any(
-        isinstance(op, DeleteOp | GetOp) and op.end for op in ops
-    )
+def _is_small(op: Op) -> bool:
+    if isinstance(op, PutOp) or not op.end:
+        return True
+    return isinstance(op, GetOp) and op.limit <= SMALL_RANGE

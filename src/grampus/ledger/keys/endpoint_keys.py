@@ -22,7 +22,8 @@ from grampus.ledger.keys.commands import (
     Written,
 )
 from grampus.ledger.keys.keyspace import Keyspace
-from grampus.ledger.keys.limits import end_of_prefix
+from grampus.ledger.keys.limits import end_of_prefix, size_of
+from grampus.ledger.keys.shares import refuse_growth
 
 _PREFIXES = (INTERPRETER_KEYS, SERVICE_KEYS)
 #: The ranges of the guarded keys, in order.
@@ -36,6 +37,13 @@ _GUARDED = Refusal(
 
 def put(space: Keyspace, command: Put) -> Written | Refusal:
     return _GUARDED if command.key.startswith(_PREFIXES) else apply_keys.put(space, command)
+
+
+def refuse_put(space: Keyspace, op: PutOp) -> Refusal | None:
+    """Returns what `put` would refuse, apart from the limits of a session."""
+    if op.key.startswith(_PREFIXES):
+        return _GUARDED
+    return refuse_growth(space, (op,), size_of(op.key, len(op.value)))
 
 
 def delete(space: Keyspace, command: Delete) -> Deleted | Refusal:

@@ -11,6 +11,7 @@ from functools import wraps
 from typing import Any
 
 from grampus.domain.cluster.key_names import LOCKS, SERVERS
+from grampus.ledger.commands import Refusal
 from grampus.ledger.keys import (
     apply_keys,
     apply_sessions,
@@ -21,7 +22,17 @@ from grampus.ledger.keys import (
     service_addresses,
 )
 from grampus.ledger.keys.apply_sessions import once
-from grampus.ledger.keys.commands import BeginSession, Compact, Delete, EndSession, Put, Txn
+from grampus.ledger.keys.commands import (
+    BeginSession,
+    BeginWithKey,
+    Compact,
+    Delete,
+    EndSession,
+    Origin,
+    Put,
+    PutOp,
+    Txn,
+)
 from grampus.ledger.keys.join_token_commands import (
     AdmitEphemeral,
     CreateGroupToken,
@@ -91,11 +102,24 @@ def _put(space: Keyspace, command: Put) -> object:
     return _any_put(space, command)
 
 
+def _begin_with_key(space: Keyspace, command: BeginWithKey) -> int | Refusal:
+    begin, key, value = command.begin, command.key, command.value
+    if (known := apply_sessions.find_session(space, begin.instance)) is not None:
+        return known
+    if refusal := endpoint_keys.refuse_put(space, PutOp(key, value, ephemeral=True)):
+        return refusal
+    session = apply_sessions.begin(space, begin)
+    if not isinstance(session, Refusal):
+        _any_put(space, Put(begin.at, key, value, Origin(session), ephemeral=True))
+    return session
+
+
 HANDLERS: dict[type[Any], Handler] = {
     Put: _once(_put),
     Delete: _once(_observed(_guarding_locks(endpoint_keys.delete))),
     Txn: _once(_observed(_guarding_locks(endpoint_keys.txn))),
     BeginSession: apply_sessions.begin,
+    BeginWithKey: _begin_with_key,
     EndSession: _observed(apply_sessions.end_or_revoke),
     Compact: apply_keys.compact,
     CreateToken: join_tokens.create_token,

@@ -4,6 +4,8 @@ returns a limited number of rows and bytes.
 
 from __future__ import annotations
 
+from itertools import starmap
+
 from msgspec import Struct
 
 from grampus.domain.cluster.session_deadline import LIFETIME_INSTANCE
@@ -26,9 +28,13 @@ _GET = (
 )
 _RANGE = (
     "SELECT key, value, created, modified, version, session FROM kv"
-    " WHERE key >= ? AND key <= ? ORDER BY key"
+    " WHERE key >= ? AND key < ? ORDER BY key LIMIT ?"
 )
-_SIZES = "SELECT key, length(value) FROM kv WHERE key >= ? AND key < ? ORDER BY key LIMIT ?"
+_KEYS = "SELECT key FROM kv WHERE key >= ? AND key < ? ORDER BY key LIMIT ?"
+_SIZE = (
+    "SELECT ifnull(sum(length(key) + length(value)), 0) FROM kv WHERE key >= ? AND key <"
+    " ifnull((SELECT key FROM kv WHERE key >= ? AND key < ? ORDER BY key LIMIT 1 OFFSET ?), ?)"
+)
 _PIECE = (
     "SELECT revision, sum(length(key) + ifnull(length(value), 0)) FROM kv_history"
     " WHERE revision > ? AND key >= ? AND key < ? GROUP BY revision ORDER BY revision LIMIT ?"
@@ -85,21 +91,20 @@ class KeyQueries:
         at least one if there is any."""
         with self._db.transaction():
             revision = self.revision()
-            sizes = self._db.query(_SIZES, (start, end, min(limit, PAGE_ROWS) + 1))
-            size, count = 0, 0
-            for key, length in sizes[: min(limit, PAGE_ROWS)]:
-                size += len(key) + length
-                if count and size > PAGE_BYTES:
-                    break
-                count += 1
-            if not count:
-                return Page(revision, (), bool(sizes))
-            rows = self._db.query(_RANGE, (start, sizes[count - 1][0]))
-        return Page(revision, tuple(KeyValue(*row) for row in rows), len(sizes) > count)
+            count = min(limit, PAGE_ROWS)
+            while count > 1 and (size := self._size(start, end, count)) > PAGE_BYTES:
+                count = max(count * PAGE_BYTES // size, 1)
+            rows = self._db.query(_RANGE, (start, end, count + 1))
+        return Page(revision, tuple(starmap(KeyValue, rows[:count])), len(rows) > count)
+
+    def _size(self, start: bytes, end: bytes, count: int) -> int:
+        """Returns the bytes of the first `count` keys of a range, with their values."""
+        size: int = self._db.value(_SIZE, (start, start, end, count, end))
+        return size
 
     def keys(self, start: bytes, end: bytes, limit: int) -> list[bytes]:
         """Returns the first keys from `start` to before `end`, without reading their values."""
-        return [key for key, _ in self._db.query(_SIZES, (start, end, limit))]
+        return [key for (key,) in self._db.query(_KEYS, (start, end, limit))]
 
     def count(self, start: bytes, end: bytes) -> int:
         """Returns the number of keys from `start` to before `end`."""

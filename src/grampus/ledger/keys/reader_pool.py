@@ -64,6 +64,9 @@ class KeyReaders:
     def get(self, key: bytes) -> tuple[int, KeyValue | None]:
         return self._loop_queries.get(key)
 
+    def session(self, id: int) -> SessionInfo | None:
+        return self._loop_queries.session(id)
+
     def session_instances(self, owner: str, limit: int) -> list[str]:
         return self._loop_queries.session_instances(owner, limit)
 

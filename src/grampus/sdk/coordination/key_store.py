@@ -29,7 +29,7 @@ from grampus.sdk.sessions import Session
 T = TypeVar("T")
 KV = "/api/v1/kv"
 #: Number of keys in one request of `Keys.range`.
-PAGE_SIZE = 500
+PAGE_SIZE = 1000
 #: A request that deletes so many keys ends well within its timeout.
 DELETES_PER_REQUEST = 1024
 #: Minimum number of revisions between the beginnings of two successive histories of a cluster.

@@ -9,11 +9,20 @@ from __future__ import annotations
 import re
 import threading
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 from urllib.parse import quote
 
 from grampus.domain.cluster.registered_keys import RegisteredKeys
-from grampus.errors import GrampusError, NotFound, SessionUnknown, UsageError, WrongHistory
+from grampus.errors import (
+    GrampusError,
+    InvalidInput,
+    NotFound,
+    SessionUnknown,
+    UsageError,
+    VersionMismatch,
+    WrongHistory,
+)
 from grampus.http_client.transport import encode_json
 from grampus.sdk.callbacks import call_back, check_callback, log
 from grampus.sdk.coordination.background import OpenRecipes, pause_after
@@ -21,7 +30,7 @@ from grampus.sdk.coordination.key_store import KeyStore
 from grampus.sdk.coordination.members import members_prefix
 from grampus.sdk.http.subscriptions import is_outage
 from grampus.sdk.http.threads import Closable
-from grampus.sdk.sessions import Session, process_name
+from grampus.sdk.sessions import FirstKey, Session, process_name
 
 #: An address such as `0.0.0.0:80`, `http://[::]:80` or `:80`, which only a listener can use.
 _ANY_HOST = re.compile(r"(\w+://)?(0\.0\.0\.0|\[::\])?(:\d+)?(/.*)?")
@@ -116,9 +125,7 @@ class Registration(Closable):
         """Writes the newest value, in a new session if the last one is over."""
         if self._session is None or not self._session.lives:
             self._close_session()
-            self._session = self._keys.session(process_name(), self._ttl, on_lost=self._report_loss)
-            with self._guard:
-                self._wanted.write_all_again()
+            self._open_session()
         with self._guard:
             write = self._wanted.next_write()
         if write is not None and not self._closing.is_set():
@@ -127,6 +134,21 @@ class Registration(Closable):
             self._listed_in = self._session
             with self._guard:
                 self._wanted.on_written(key, value)
+
+    def _open_session(self) -> None:
+        """Writes the key in the same commit, unless a server is too old for that."""
+        with self._guard:
+            self._wanted.write_all_again()
+            key, value = self._wanted.next_write() or (b"", b"")
+        open = partial(Session, self._keys._transport, process_name(), self._ttl)
+        try:
+            self._session = self._listed_in = open(FirstKey(self.key, value or b""))
+        except (InvalidInput, VersionMismatch):
+            self._session = open()
+        else:
+            with self._guard:
+                self._wanted.on_written(key, value)
+        self._session.on_lost(self._report_loss)
 
     def _check_key(self) -> None:
         try:

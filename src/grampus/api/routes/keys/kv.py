@@ -16,7 +16,7 @@ from fastapi import Depends, Header, Path, Query, Request, Response
 from grampus.api.dependencies import TheBackend, TheState, new_router
 from grampus.api.headers import header_of
 from grampus.api.notes.interpreter_heartbeats import with_heartbeats
-from grampus.api.problems import WRITES, responses
+from grampus.api.problems import WRITES, HttpProblem, responses
 from grampus.api.requests.bodies import read_body
 from grampus.api.requests.conditional_requests import MAX_HEADER_LENGTH, is_unchanged, write_if
 from grampus.api.responses import respond
@@ -40,6 +40,7 @@ from grampus.api.schemas.keys.keys import (
     KeyPage,
     KeyWritten,
     RevisionAnswer,
+    encode_key_page,
     key_answer,
     key_bytes,
 )
@@ -207,10 +208,9 @@ async def list_keys(
     if not watch:
         page = await _read_page(keys, rights, start, limit, key_bytes(after, "query.after"), view)
         found = page.items if view.stale else await with_heartbeats(shared.backend, page.items)
-        items = [key_answer(item) for item in found]
-        more = items[-1].key if page.more and items else None
-        answer = KeyPage(revision=page.revision, items=items, next=more)
-        return respond(answer, headers=revision_headers(keys, page.revision))
+        headers = revision_headers(keys, page.revision)
+        body = encode_key_page(page.revision, found, page.more)
+        return Response(body, headers=headers, media_type="application/json")
     if last_event_id:
         if not (last_event_id.isascii() and last_event_id.isdecimal()):
             message = "must be the id of an event of this stream"
@@ -232,6 +232,8 @@ async def _read_page(
     """Returns a page of the keys that the caller may read. It reads on past the others, and has
     the revision of its first read, so that a watch from there misses nothing."""
     first = page = await keys.range(prefix, limit, after, view)
+    if may_read(rights, prefix, is_prefix=True):
+        return page
     items = [each for each in page.items if may_read(rights, each.key)]
     has_skipped = len(items) < len(page.items)
     while page.more and has_skipped and len(items) <= limit:
@@ -314,6 +316,9 @@ async def put_key(
         Query(ge=1, le=NUMBER, description="Delete the key when this session ends."),
     ] = None,
 ) -> Response:
+    if "content-range" in request.headers:
+        text = "a put replaces the whole value: send all of it, without Content-Range"
+        raise HttpProblem("malformed", text)
     rights = rights_of(request)
     check_write(rights, key)
     await check_break(rights, backend.keys, key)

@@ -18,10 +18,10 @@ from fastapi import Depends, Path, Query, Request
 from grampus.api.dependencies import TheBackend, TheState, new_router
 from grampus.api.problems import HttpProblem, responses
 from grampus.api.requests.bodies import json_body
-from grampus.api.rights.keys import check_break, check_end, check_session, check_write
+from grampus.api.rights.keys import check_break, check_end, check_session, check_write, owns_session
 from grampus.api.rights.rights import TheRights
 from grampus.api.routes.keys.kv import KEY_WRITES
-from grampus.api.schemas.keys.keys import NUMBER
+from grampus.api.schemas.keys.keys import NUMBER, key_bytes, value_bytes
 from grampus.api.schemas.keys.sessions import LockAnswer, SessionAnswer, SessionRequest
 from grampus.cluster.locks import place_key
 
@@ -31,7 +31,7 @@ router = new_router("/api/v1", tags=["sessions"])
 MAX_WAIT_MS = 20_000
 #: Maximum number of requests that wait for locks. Further ones are answered after one try.
 MAX_WAITING = 128
-#: Timeout of one try, which needs a write and a read.
+#: Timeout of one try, which needs a write, and a read unless the lock is free.
 FIRST_TRY_S = 0.5
 #: Timeout of the lock operation itself. It is long, because the request ends before.
 _QUEUE_TIMEOUT_S = 7 * 86_400.0
@@ -67,9 +67,16 @@ async def check_connected(request: Request) -> None:
 async def open_session(
     backend: TheBackend, rights: TheRights, body: Annotated[SessionRequest, json_body()]
 ) -> SessionAnswer:
-    session = await backend.keys.open_session(body.name, body.ttl, body.instance)
+    keys = backend.keys
+    if body.put is None:
+        session = await keys.open_session(body.name, body.ttl, body.instance)
+    else:
+        key, value = key_bytes(body.put.key, "put.key"), value_bytes(body.put.value, "put.value")
+        check_write(rights, key)
+        await check_break(rights, keys, key)
+        session = await keys.open_session_with_key(body.name, body.ttl, body.instance, key, value)
     if body.instance:
-        await check_session(rights, backend.keys, session)
+        await check_session(rights, keys, session)
     return SessionAnswer(session=session, ttl=body.ttl)
 
 
@@ -146,5 +153,6 @@ async def give_up_lock(
     backend: TheBackend, rights: TheRights, name: LockName, session: OfSession
 ) -> None:
     check_write(rights, place_key(name, session))
-    await check_break(rights, backend.keys, place_key(name, session))
+    if not owns_session(rights, backend.keys, session):  # `apply` lets an owner's session live on.
+        await check_break(rights, backend.keys, place_key(name, session))
     await backend.keys.unlock(name, session)

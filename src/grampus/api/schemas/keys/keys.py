@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import binascii
+from collections.abc import Sequence
 from typing import Literal
 
 import msgspec
@@ -16,9 +17,6 @@ from grampus.ledger.keys.values import KeysChanged, KeyValue
 
 #: Maximum of revisions and other numbers in requests.
 NUMBER = 2**62
-_KEY_JSON = (
-    b'{"key":%s,"value":"%s","create_revision":%d,"mod_revision":%d,"version":%d,"session":%d}'
-)
 
 
 class KeyAnswer(Answer):
@@ -34,6 +32,17 @@ class KeyAnswer(Answer):
     session: int = Field(
         description="ID of the session that owns the key. The key is deleted when it ends. 0: none."
     )
+
+
+class _KeyJson(msgspec.Struct, gc=False):
+    """A `KeyAnswer` that is quick to encode. msgspec writes bytes in base64."""
+
+    key: str
+    value: bytes
+    create_revision: int
+    mod_revision: int
+    version: int
+    session: int
 
 
 class KeyPage(Answer):
@@ -169,8 +178,20 @@ def key_answer(item: KeyValue) -> KeyAnswer:
 
 def encode_key(item: KeyValue) -> bytes:
     """Returns the JSON of `key_answer`, without building the model."""
-    key, value = msgspec.json.encode(item.key.decode()), base64.b64encode(item.value)
-    return _KEY_JSON % (key, value, item.created, item.modified, item.version, item.session)
+    return msgspec.json.encode(_key_json(item))
+
+
+def encode_key_page(revision: int, items: Sequence[KeyValue], has_more: bool) -> bytes:
+    """Returns the JSON of a `KeyPage`, without building the models."""
+    after = items[-1].key.decode() if has_more and items else None
+    listed = [_key_json(item) for item in items]
+    return msgspec.json.encode({"revision": revision, "items": listed, "next": after})
+
+
+def _key_json(item: KeyValue) -> _KeyJson:
+    return _KeyJson(
+        item.key.decode(), item.value, item.created, item.modified, item.version, item.session
+    )
 
 
 def revision_answer(fact: KeysChanged) -> RevisionAnswer:

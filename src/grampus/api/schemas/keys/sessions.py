@@ -7,6 +7,11 @@ from pydantic import Field
 from grampus.api.schemas.base import Answer, Request
 
 
+class FirstKey(Request):
+    key: str
+    value: str = Field(description="Value in base64.")
+
+
 class SessionRequest(Request):
     """Opens a session. A repeated request with the same random `instance` returns the same one."""
 
@@ -17,6 +22,11 @@ class SessionRequest(Request):
         " time.",
     )
     instance: str | None = Field(default=None, min_length=16, max_length=128)
+    put: FirstKey | None = Field(
+        default=None,
+        description="An ephemeral key of the new session, written in the same commit. If it is"
+        " refused, no session is opened. A repeated request doesn't write it again.",
+    )
 
 
 class SessionAnswer(Answer):
