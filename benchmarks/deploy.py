@@ -2,7 +2,8 @@
 
 Half of the workflows are Python files, and half are YAML. Each folder has 20 of them with a
 `utils.py`, and all use a shared package of ten modules. The goals for an unchanged deployment: at
-most 5 s for 200 workflows, and at most twelve times as long for ten times as many.
+most 5 s for 200 workflows, and at most twelve times as long for ten times as many. Its
+peer is the same deployment on a machine that remembers no imports.
 
     python -m benchmarks deploy
     python -m benchmarks.deploy 200
@@ -20,6 +21,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from benchmarks.node import Running, cpu_seconds, running
+from grampus.sdk.loading.project.import_cache import SETTLE_NS
 
 SIZES = (200, 2_000)
 ROUNDS = 3
@@ -78,9 +80,10 @@ def write_project(root: Path, size: int) -> None:
         subprocess.run([*git, *arguments], cwd=root, check=True)
 
 
-def deploy(node: Running, root: Path, expected: str) -> tuple[float, float, float]:
+def deploy(node: Running, root: Path, state: Path, expected: str) -> tuple[float, float, float]:
     """Returns the seconds that the command takes, and the CPU time of the command and the node."""
     env = {**os.environ, "GRAMPUS_SERVER": node.url, "GRAMPUS_TOKEN": node.token}
+    env["GRAMPUS_STATE"] = str(state)
     command = [sys.executable, "-m", "grampus.cli.main", "deploy", "--prune", str(root)]
     before, server = resource.getrusage(resource.RUSAGE_CHILDREN), cpu_seconds([node.process.pid])
     began = time.perf_counter()
@@ -97,13 +100,19 @@ def main(arguments: Sequence[str] = ()) -> None:
     unchanged = []
     for size in [int(each) for each in arguments] or SIZES:
         with tempfile.TemporaryDirectory(prefix="grampus-project-") as folder, running() as node:
-            write_project(root := Path(folder), size)
-            times = {"first": deploy(node, root, f": {size} new")}
-            same = (deploy(node, root, f": {size} unchanged") for _ in range(ROUNDS))
+            root, state = Path(folder, "project"), Path(folder, "state")
+            write_project(root, size)
+            time.sleep(SETTLE_NS / 1e9)
+            times = {"first": deploy(node, root, state, f": {size} new")}
+            fresh = (
+                deploy(node, root, state / str(n), f": {size} unchanged") for n in range(ROUNDS)
+            )
+            times["no cache"] = sorted(fresh)[ROUNDS // 2]
+            same = (deploy(node, root, state, f": {size} unchanged") for _ in range(ROUNDS))
             times["unchanged"] = sorted(same)[ROUNDS // 2]
             with (root / "workflows/team_0/flow_0.py").open("a") as file:
                 file.write("# changed\n")
-            times["one changed"] = deploy(node, root, "with changed files")
+            times["one changed"] = deploy(node, root, state, "with changed files")
         for name, (took, client, server) in times.items():
             print(f"{size:9}  {name:12}{took:8.2f}{client:14.2f}{server:7.2f}", flush=True)
         unchanged.append(times["unchanged"][0])

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from contextlib import ContextDecorator
+from types import SimpleNamespace
 
 #: An entry for each block that is running. The threads that a block starts belong to it too.
 OPEN_BLOCKS: list[None] = []
+BLOCKS = SimpleNamespace(begun=0)
 
 
 class PublishBlock(ContextDecorator):
     def __enter__(self) -> None:
+        BLOCKS.begun += 1
         OPEN_BLOCKS.append(None)
 
     def __exit__(self, *_: object) -> None:

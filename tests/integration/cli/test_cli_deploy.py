@@ -15,6 +15,7 @@ from grampus.sdk.client import Client
 from grampus.sdk.loading.bundle import pack
 from grampus.sdk.loading.load import load
 from grampus.sdk.loading.missing_code import files_of
+from grampus.sdk.loading.project import import_cache
 from grampus.sdk.publishing.server import Server
 from tests.integration.cli_node import caller, found
 from tests.support.samples.checkouts import write_files
@@ -57,6 +58,20 @@ def edit(file, old, new):
 
 def changes(text):
     return {each["name"]: each["change"] for each in json.loads(text)["items"]}
+
+
+def test_a_skipped_file_still_replaces_what_somebody_else_has_deployed(grampus, monkeypatch):
+    monkeypatch.setattr(import_cache, "_are_current", lambda stamps: True)
+    monkeypatch.setattr(import_cache.ImportCache, "_stamps", lambda self, paths: {})
+    edit("workflows/orders.py", "\n@workflow", "\nprint('importing')\n@workflow")
+    assert "importing" in grampus("deploy")
+    edit("workflows/orders.py", "'importing'", "'theirs'")
+    with Client() as client:
+        client.deploy()
+    edit("workflows/orders.py", "'theirs'", "'importing'")
+    said = grampus("deploy")
+    assert "orders v3" in said
+    assert "importing" not in said
 
 
 def test_from_init_to_a_second_deployment_and_a_rollback(grampus):

@@ -120,6 +120,7 @@ def deploy(
                 take_over=take_over,
                 yes=yes,
                 skip_refused=skip_refused,
+                skip_unchanged=True,
                 progress=lambda text: note(escape(text)),
                 on_joining=_ask if can_ask else None,
                 on_new_files=_ask_about_files if can_ask else None,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -19,6 +20,7 @@ from grampus.sdk.answers import (
 from grampus.sdk.http.naming import segment
 from grampus.sdk.operations.recent_runs import StartedRuns
 from grampus.sdk.operations.workflows import WorkflowOperations
+from grampus.system.user_folders import state_folder_from_env
 
 if TYPE_CHECKING:
     from grampus.sdk.loading.loaded import Loaded
@@ -39,6 +41,7 @@ class DeploymentOperations(WorkflowOperations):
         take_over: bool = False,
         yes: bool = False,
         skip_refused: bool = False,
+        skip_unchanged: bool = False,
         progress: Callable[[str], None] | None = None,
         on_joining: Callable[[Deployment], object] | None = None,
         on_new_files: Callable[[list[str]], object] | None = None,
@@ -52,6 +55,8 @@ class DeploymentOperations(WorkflowOperations):
         `yes`: deploys an older commit, prunes even where that looks like a mistake, and sends new
             files without calling `on_new_files`.
         `skip_refused`: leaves out the Airflow DAGs that can't be deployed.
+        `skip_unchanged`: doesn't import the files that are the same as last time, with all that
+            they read. Only use it in a program that hasn't imported or configured their libraries.
         `progress`: is called with messages while a worker reads Airflow DAGs.
         `on_joining`: is first called with the plan, if a workflow would begin to write a dataset
             that another project writes. To stop the deployment, raise an exception.
@@ -61,9 +66,13 @@ class DeploymentOperations(WorkflowOperations):
         from grampus.sdk.deploying.airflow.dags import DagReader
         from grampus.sdk.deploying.deploy import deploy
         from grampus.sdk.deploying.reading import open_project
+        from grampus.sdk.loading.project.import_cache import ImportCache
         from grampus.sdk.publishing.new_files import refuse_new_files
 
         project = open_project(Path(folder), source)
+        if skip_unchanged:
+            folder = state_folder_from_env(os.environ) / "imports"
+            project.imports = ImportCache(folder, project.root)
         reader = DagReader(self._transport, self._started)
         return deploy(
             self._transport, project, dry_run=dry_run, prune=prune, take_over=take_over,

@@ -98,6 +98,10 @@ def load_project(project: Project) -> list[Loaded]:
                 problems.append(Problem(text, display_path(str(path))))
         if len(problems) >= MAX_PROBLEMS:
             break
+    if project.imports:
+        others = (each for each in project.whole.files if each not in project.sources)
+        data_files = [each for each in others if each.suffix != ".py"]
+        project.imports.save([project.root / PROJECT_FILE, *data_files])
     problems += project.problems
     if "format" not in project.file.places:
         problems += _beside_dags(project)

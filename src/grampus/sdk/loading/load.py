@@ -8,6 +8,7 @@ import os
 import re
 import sys
 from collections.abc import Callable, Iterable
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -49,6 +50,7 @@ from grampus.sdk.tracing.declared import recording
 from grampus.sdk.tracing.trace import Traced, display_path
 from grampus.system.file_reads import recording_reads
 from grampus.system.text_files import decode_text, working_in
+from grampus.tasks.effects.kinds import Effect
 
 #: Matches a field of a task whose name ends with a number, such as `tasks.count_2.timeout`.
 _NUMBERED = re.compile(r"^(tasks\.\w+?)_\d+(?=\.|$)")
@@ -344,7 +346,10 @@ def _read_file(
         if is_huge_program(path.read_bytes()):
             text = "the file is too large: declare tasks in a loop, and move data into other files"
             return [], [Problem(text, file, allowed=PROGRAM_LIMITS)]
-    found, problems = _read_python(path, project)
+    if project and project.imports:
+        found, problems = project.imports.read(path, partial(_read_python, path, project))
+    else:
+        found, problems = _read_python(path, project, set())
     is_module = project and [x.message for x in problems] == [DECLARES_NOTHING]
     if not found and not is_module and (advice := advice_for(path)):
         return [], [Problem(advice, file)]
@@ -381,8 +386,11 @@ def _read_yaml(path: Path) -> tuple[list[_Declaration], list[Problem]]:
     return found, problems
 
 
-def _read_python(path: Path, project: Project | None) -> tuple[list[_Declaration], list[Problem]]:
-    """Imports a Python file, and traces the workflow functions and services that it defines."""
+def _read_python(
+    path: Path, project: Project | None, seen: set[Effect]
+) -> tuple[list[_Declaration], list[Problem]]:
+    """Imports a Python file, and traces the workflow functions and services that it defines. Adds
+    the effects of both to `seen`."""
     from grampus.sdk.tracing.frozen_values.watching import ImportEffects  # YAML doesn't need it.
 
     location = project.locate(path) if project else locate_module(path)
@@ -392,7 +400,7 @@ def _read_python(path: Path, project: Project | None) -> tuple[list[_Declaration
     watching = recording_reads(project.root) if project else contextlib.nullcontext(())
     with importing(first, location, project.module_roots if project else ()), at_root:
         before = set(sys.path)
-        effects = ImportEffects(location.name, path, project.module_roots if project else ())
+        effects = ImportEffects(location.name, path, project.module_roots if project else (), seen)
         with recording() as declared, watching as reads, effects.importing():
             module, problems = run_file(path, location)
         roots = tuple(Path(os.path.abspath(root)) for root in sys.path if root not in before)

@@ -6,8 +6,6 @@ import re
 import time
 from pathlib import Path
 
-import httpx
-
 from grampus.domain.definition.requirements import CONSTRAINT
 from grampus.errors import InvalidInput, Problem
 from grampus.sdk.deploying.airflow.installation import in_repository
@@ -58,6 +56,8 @@ def _download(url: str) -> bytes:
     if "$" in url:
         raise failure("variables in the URL aren't expanded")
     data, deadline = b"", time.monotonic() + _TIMEOUT_S
+    import httpx  # It takes long, and every deployment imports this module.
+
     try:
         with httpx.stream("GET", url, timeout=_TIMEOUT_S, follow_redirects=True) as response:
             if not response.is_success:

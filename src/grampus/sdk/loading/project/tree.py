@@ -19,6 +19,7 @@ from grampus.sdk.loading.declaring import FILE_LIMIT, SUFFIXES, may_declare_work
 from grampus.sdk.loading.left_out import has_tasks
 from grampus.sdk.loading.packages import ModuleLocation, locate_module
 from grampus.sdk.loading.project.file import ProjectFile, read_project_file
+from grampus.sdk.loading.project.import_cache import ImportCache
 from grampus.sdk.loading.project.whole import WholeProject
 from grampus.system.portable import relative_name
 from grampus.system.project_root import find_root
@@ -50,6 +51,8 @@ class Project:
         self.skipped: list[Problem] = []
         #: See `SourceFiles`.
         self.defined_names: dict[Path, set[str] | None] = {}
+        #: Lets `load_file` skip imports.
+        self.imports: ImportCache | None = None
         self._resolved = root.resolve()
 
     @classmethod

@@ -28,19 +28,24 @@ from grampus.system.project_root import find_root, project_of
 from grampus.tasks.effects.causes import is_in_logger
 from grampus.tasks.effects.kinds import Effect, Kind, Place
 from grampus.tasks.effects.own_files import OwnFiles, is_inside
-from grampus.tasks.effects.policy import CONSTANT, GRAPH, Column
+from grampus.tasks.effects.policy import CONSTANT, GRAPH, REPEATED, Column
 from grampus.tasks.effects.watcher import Watcher
 
 
 class _Recording:
     """Keeps the first effect of each kind and line, unless it is in `at_publish()`."""
 
-    def __init__(self, own: OwnFiles, column: Column) -> None:
-        self.watcher = Watcher(own, column, self._add)
+    def __init__(self, own: OwnFiles, column: Column, seen: set[Effect] | None = None) -> None:
+        """`seen` gets every effect, also those that only make a deployment repeat the import."""
+        self._column, self.seen = column, set() if seen is None else seen
+        self.watcher = Watcher(own, {**column, **REPEATED}, self._add)
         self.effects: dict[object, Effect] = {}
 
     def _add(self, effect: Effect) -> None:
-        if not OPEN_BLOCKS and not is_in_logger(self.watcher.own):
+        if is_in_logger(self.watcher.own):
+            return
+        self.seen.add(effect)
+        if self._column[effect.kind] and not OPEN_BLOCKS:
             path = effect.path if effect.kind is Kind.DATASET else ""
             self.effects.setdefault((effect.kind, effect.place, effect.statement, path), effect)
 
@@ -67,8 +72,9 @@ def without_publishing() -> Iterator[None]:
 class ImportEffects(_Recording):
     """The effects of importing one workflow file."""
 
-    def __init__(self, module: str, file: Path, folders: Iterable[Path]) -> None:
-        super().__init__(OwnFiles(module, [_project_of(file), *folders], _may_be_dataset), CONSTANT)
+    def __init__(self, module: str, file: Path, folders: Iterable[Path], seen: set[Effect]) -> None:
+        own = OwnFiles(module, [_project_of(file), *folders], _may_be_dataset)
+        super().__init__(own, CONSTANT, seen)
 
     @contextmanager
     def importing(self) -> Iterator[None]:
@@ -96,7 +102,7 @@ class GraphEffects(_Recording):
             folders = [_project_of(Path(self._place.file))] if self._is_on else []
             super().__init__(OwnFiles(str(function.__module__), folders, _may_be_dataset), GRAPH)
         else:
-            super().__init__(self._import.watcher.own, GRAPH)
+            super().__init__(self._import.watcher.own, GRAPH, self._import.seen)
             self.watcher.generators.seeded |= self._import.watcher.generators.seeded
         #: The line of the user's program that is publishing the workflow.
         self._publisher = self.watcher.own.statement_of(sys._getframe())
