@@ -236,9 +236,9 @@ REQUIREMENTS = {
         "On Debian and Ubuntu: apt-get install squid openssl",
     ),
     "ssh": Requirement(
-        partial(_missing_programs, "ssh", "scp", "/usr/sbin/sshd", "rsync"),
+        partial(_missing_programs, "ssh", "scp", "/usr/sbin/sshd", "rsync", "tmux"),
         "tests of SSH into a job",
-        "On Debian and Ubuntu: apt-get install openssh-client openssh-server rsync",
+        "On Debian and Ubuntu: apt-get install openssh-client openssh-server rsync tmux",
     ),
     "prometheus": Requirement(
         lambda: _missing_programs(*map(find_prometheus, ("prometheus", "promtool"))),

@@ -36,6 +36,7 @@ from grampus.api.http.request_guard import (
     cookie_name,
 )
 from grampus.api.http.stream_turns import StreamTurns
+from grampus.api.http.switched_connections import SwitchedConnections
 from grampus.api.http.wrong_base import refuse_wrong_base
 from grampus.api.identity.authentication import Authenticator
 from grampus.api.identity.on_behalf import OnBehalf
@@ -240,6 +241,7 @@ def create_app(
     authenticator = Authenticator(backend, directory, node_token, logins, cookie, token_file)
     app.state.shared = AppState(backend, notifier, Metrics(), logins, cookie, node_token, directory)
     app.state.journal = journal
+    app.state.switched = SwitchedConnections()
     app.state.authenticator = authenticator
     for module in MODULES:
         app.router.routes.extend(module.router.routes)

@@ -7,6 +7,7 @@ the scheduler and the workers.
 
 from __future__ import annotations
 
+import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import BinaryIO, Literal, Protocol
@@ -235,6 +236,10 @@ async def _no_invocation(run: str, task: str) -> Invocation:
 
 async def _no_answer(call: ServiceCall) -> ServiceReply:
     raise ServerUnreachable("this server has no gateway")
+
+
+async def _no_commands(session: int, id: str) -> socket.socket:
+    raise Refused("this server has no workers")
 
 
 async def _no_room(wishes: Sequence[Wish]) -> Room:
@@ -548,6 +553,8 @@ class Backend:
     read_room: Callable[[Sequence[Wish]], Awaitable[Room]] = _no_room
     #: Sends a request to the worker of a running attempt.
     visit: Visit = no_visits
+    #: Returns a connection to the command with this session and ID.
+    connect_command: Callable[[int, str], Awaitable[socket.socket]] = _no_commands
     opened_ports: OpenedPorts = field(default_factory=OpenedPorts)
     listeners: TopicListeners = field(default_factory=TopicListeners)
     #: Returns what a task of a run gets, without secrets and credentials.

@@ -13,7 +13,7 @@ from grampus.cli.task_names import task_name
 from grampus.errors import UsageError
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from grampus.cli.transfer_progress import ProgressLine
     from grampus.config import Config
@@ -154,12 +154,15 @@ class Connect:
             name: before.get(name) if given.get(name) is None else given[name]
             for name in CONNECTION_OPTIONS
         }
+        #: Is called with each new transport, also that of a client.
+        self.on_transport: Callable[[Transport], None] = lambda transport: None
 
     def __call__(self) -> Client:
         """Returns a client that says on stderr when it waits for a server or reads stale data."""
         from grampus.sdk.client import Client
 
         client = Client(config=self.config(), stale=self._stale)
+        self.on_transport(client._transport)
         client.on_silence(_print_silence)
         client.on_stale(_StaleNote())
         client.on_upload(_UploadNote())
@@ -175,7 +178,9 @@ class Connect:
         from grampus.sdk.client import TIMEOUT
         from grampus.sdk.http.task_addresses import find_transport
 
-        return find_transport(self.config(), None, TIMEOUT, stale=False)
+        transport = find_transport(self.config(), None, TIMEOUT, stale=False)
+        self.on_transport(transport)
+        return transport
 
     def addresses(self) -> Sequence[Address]:
         """Returns the servers that `transport` begins with."""

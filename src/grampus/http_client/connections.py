@@ -43,6 +43,9 @@ FIRST_QUESTION_S, MAX_QUESTION_INTERVAL_S = 1.0, 8.0
 HEALTH, HEALTH_TIMEOUT_S = "/healthz", 2.0
 #: Header with both ends of a connection, from which a server tells whether it is a direct one.
 CONNECTION_HEADER = "Grampus-Connection"
+#: With the first header, a server sees whether it has the same TLS session as the client. If so,
+#: its response has the second one, and both drop TLS (`api/http/switched_connections.py`).
+BINDING_HEADER, TLS_HEADER = "Grampus-Tls-Binding", "Grampus-Tls"
 
 
 class ExchangeFailed(Exception):
@@ -120,6 +123,8 @@ class ConnectionPool:
                     if names_ends and connection not in self._proxied:
                         host, port = sock.getpeername()[:2]
                         all_headers[CONNECTION_HEADER] = f"{sock.getsockname()[1]} {host} {port}"
+                    if "Upgrade" in headers and isinstance(sock, ssl.SSLSocket):
+                        all_headers[BINDING_HEADER] = (sock.get_channel_binding() or b"").hex()
                 try:
                     # A file object is sent in blocks, each of which has the whole timeout.
                     body = io.BytesIO(content) if isinstance(content, bytes) else content
@@ -266,6 +271,12 @@ class StreamedResponse:
                     raise ExchangeFailed(f"{response.length} bytes are missing")
                 return
             yield block
+
+    def take_socket(self) -> socket:
+        """Returns the connection after a change of protocol. The caller has to close it."""
+        sock, self._connection.sock = self._socket, None
+        assert sock is not None
+        return socket(fileno=sock.detach()) if TLS_HEADER in self.headers else sock
 
     def set_timeout(self, seconds: float) -> None:
         """Sets the time without a byte after which reading fails."""

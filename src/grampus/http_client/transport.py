@@ -319,7 +319,7 @@ class Transport:
                     ) as second:
                         yield second
                     return
-                if not 200 <= response.status_code < 300:
+                if response.status_code >= 300:
                     try:
                         self._raise_problem(response.read())
                     except (

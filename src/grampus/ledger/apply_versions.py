@@ -2,6 +2,7 @@
 compares the version of its ledger with these names."""
 
 HELD_USER_VERSION = 15  # A restore holds users too.
+COMMAND_STREAM_VERSION = 15  # Every server can connect a client to a command in a task.
 EXPOSURE_VERSION = 15  # A revision is rejected if the network can reach its port.
 PRIVATE_RUN_VERSION = 15  # The metrics of a private run don't become a row of an experiment.
 CHOICE_VERSION = 15  # With users, a secret that nobody chose names for reaches only earlier ones.

@@ -104,6 +104,7 @@ from grampus.server.api_backend.workers import ForwardedWorkers
 from grampus.server.diagnostics.collector import Collector
 from grampus.server.maintenance.orphaned_interpreters import OrphanedInterpreters
 from grampus.server.maintenance.released_blobs import ReleasedBlobs
+from grampus.server.node_port.command_calls import CommandCalls
 from grampus.server.preflight.driver import PreflightDriver
 from grampus.server.preflight.recent import gather_recent
 from grampus.server.records.keeper import RecordKeeper
@@ -164,6 +165,7 @@ class LeaderServices:
         #: that has to set it.
         self.api_url = ""
         self._directory = directory
+        self.command_calls = CommandCalls()
         self._gateway = ServerGateway(
             config, cluster, token, self._list_endpoints, self._list_wanted, SystemClock()
         )
@@ -414,7 +416,7 @@ class LeaderServices:
         listen, status, leader = self._config.listen, self.status, self._leader
         proxies = TrustedProxies(self._config.trusted_proxies)
         visit = partial(forward_visit, status, self.workers, leader)
-        self._gateway.opened_ports.visit = visit
+        self._gateway.opened_ports.visit = self.command_calls.visit = visit
         backend = Backend(
             propose=self.proposer.propose,
             reads=self._connections.api_readers,
@@ -440,6 +442,7 @@ class LeaderServices:
             unheard=leader_silence_ms,
             gateway=self._gateway.status,
             visit=visit,
+            connect_command=self.command_calls.connect,
             listeners=self.listeners,
             opened_ports=self._gateway.opened_ports,
             ask_service=self._gateway.ask,

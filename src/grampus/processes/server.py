@@ -246,6 +246,7 @@ class ClusterNode:
         self._lender = LedgerLender(config.data, ledger, lambda: replica.applied_index)
         peers.vitals.ledger = CHECKED
         own = address(identity.me.host, identity.me.node_port)
+        services.command_calls.address = own
         self._passages = Passages(own, MemberDirectory(replica).servers, self._group)
         gateway = services.gateway
         self._callbacks = Callbacks(config.data, gateway.verify_relay, gateway.set_callers)
@@ -352,7 +353,8 @@ class ClusterNode:
         )  # fmt: skip
 
     def _accept_ticket(self, ticket: bytes, sock: socket.socket) -> None:
-        if self._passages.accept(ticket, sock) or self._callbacks.accept(ticket, sock):
+        takers = self._passages, self._callbacks, self._services.command_calls
+        if any(each.accept(ticket, sock) for each in takers):
             return
         if (streams := self._blobs.streams) is None:
             sock.close()

@@ -15,6 +15,7 @@ import hmac
 import logging
 import os
 import secrets
+import socket
 import sys
 from collections.abc import Callable
 from functools import partial
@@ -394,8 +395,12 @@ class StandaloneNode:
         lanes = LaneRouter(self._services.workers, KeyHandler(self._keys, StandaloneDirectory()))
         return Server(
             Codec(Message), lanes, lanes.greet, group, on_opened=lanes.on_opened,
-            hello_limit=HELLO_FRAME, hello_timeout=HELLO_TIMEOUT,
+            hello_limit=HELLO_FRAME, hello_timeout=HELLO_TIMEOUT, accept_stream=self._accept_ticket,
         )  # fmt: skip
+
+    def _accept_ticket(self, ticket: bytes, sock: socket.socket) -> None:
+        if not self._services.command_calls.accept(ticket, sock):
+            sock.close()
 
     def _make_worker(self, port: int, authority: Path | None) -> Worker:
         config = self._config

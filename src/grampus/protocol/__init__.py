@@ -137,7 +137,7 @@ from grampus.protocol.version import (
     PROTOCOL_VERSION,
     version_mismatch_reason,
 )
-from grampus.protocol.visits import CommandState, OpenPort, PortOpened, StartCommand, UseCommand
+from grampus.protocol.visits import CommandReady, ConnectCommand, OpenPort, PortOpened, StartCommand
 from grampus.protocol.vitals import GetVitals, Stopping, Vitals
 
 __all__ = [
@@ -161,7 +161,8 @@ __all__ = [
     "ClockStatusResponse",
     "ClusterRequest",
     "ClusterResponse",
-    "CommandState",
+    "CommandReady",
+    "ConnectCommand",
     "ConnectedWorker",
     "ConnectedWorkersResponse",
     "CopyLogs",
@@ -262,7 +263,6 @@ __all__ = [
     "TokenResponse",
     "Traffic",
     "TrafficCounted",
-    "UseCommand",
     "VersionTraffic",
     "Vitals",
     "WarnAttempt",
@@ -370,8 +370,8 @@ Message = (
     | CopyLogs
     | ReadLogCopy
     | StartCommand
-    | UseCommand
-    | CommandState
+    | ConnectCommand
+    | CommandReady
     | OpenPort
     | PortOpened
     | GetDiagnostics

@@ -102,6 +102,8 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     #: What this connection goes through, such as "server b"; "" if it is direct.
     route: Annotated[str, Meta(max_length=400)] = ""
     calls_back: bool = True
+    #: True if it understands `ConnectCommand`.
+    streams_commands: bool = False
 
 
 class Registered(Struct, frozen=True, array_like=True, tag="registered"):

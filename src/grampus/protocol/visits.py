@@ -13,6 +13,8 @@ from msgspec import Meta, Struct
 SSH_COMMAND = "grampus-sshd"
 #: How many commands a worker runs at once.
 MAX_COMMANDS = 32
+#: Completes "this client", "worker NAME" and the like.
+TOO_OLD_FOR_COMMANDS = "is from before Grampus 0.8, which changed how SSH and `run exec` connect"
 
 
 class SshLogin(Struct, frozen=True):
@@ -27,7 +29,7 @@ class SshLogin(Struct, frozen=True):
 
 
 class StartCommand(Struct, frozen=True, array_like=True, tag="start-command"):
-    """Starts a command beside attempt `n`. Answered by CommandState."""
+    """Starts a command beside attempt `n`. Answered by CommandReady."""
 
     session: int
     n: int
@@ -39,30 +41,23 @@ class StartCommand(Struct, frozen=True, array_like=True, tag="start-command"):
     term: str = ""
     #: Whose share of the worker's commands it uses; "" without users.
     account: str = ""
+    #: The key of its stream (`rpc.wire.command_stream`). A server of 0.7 sends none.
+    key: bytes = b""
 
 
-class UseCommand(Struct, frozen=True, array_like=True, tag="use-command"):
-    """Sends input to a command, or waits for its output. Answered by CommandState."""
+class ConnectCommand(Struct, frozen=True, array_like=True, tag="connect-command"):
+    """Has the worker dial a node port with a ticket, and continue the command's stream there.
+    Answered by CommandReady."""
 
     session: int
     id: str
-    #: The position of `stdin` in the whole input.
-    offset: int = 0
-    stdin: bytes = b""
-    eof: bool = False
-    size: tuple[int, int] | None = None
-    #: Which piece of output to return, from 1 on; 0 for none.
-    piece: int = 0
-    close: bool = False
+    #: HOST:PORT; "" for the only server of a single node.
+    server: str
+    ticket: bytes
 
 
-class CommandState(Struct, frozen=True, array_like=True, tag="command-state"):
-    #: How many bytes of input the command has taken in total.
-    taken: int = 0
-    stdout: bytes = b""
-    stderr: bytes = b""
-    #: Set in the last piece.
-    exit: int | None = None
+class CommandReady(Struct, frozen=True, array_like=True, tag="command-ready"):
+    pass
 
 
 class OpenPort(Struct, frozen=True, array_like=True, tag="open-port"):
@@ -80,4 +75,4 @@ class PortOpened(Struct, frozen=True, array_like=True, tag="port-opened"):
     relay: str
 
 
-VisitRequest = StartCommand | UseCommand | OpenPort
+VisitRequest = StartCommand | ConnectCommand | OpenPort

@@ -22,7 +22,7 @@ from grampus.rpc.network_fairness import NetworkFairness
 from grampus.rpc.subject import Subject
 from grampus.rpc.wire.codec import Codec
 from grampus.rpc.wire.send_buffer import LINGER_S
-from grampus.rpc.wire.tickets import AcceptStream
+from grampus.rpc.wire.tickets import TICKET_BYTES, TICKET_MARK, AcceptStream
 from grampus.rpc.wire.tls_handshakes import Handshakes
 
 if TYPE_CHECKING:
@@ -142,6 +142,22 @@ class HelloGate(Generic[M]):
         self._fairness.remove(connection)
 
 
+class _PlainConnection(Connection[M]):
+    """Without TLS, a connection may begin with a ticket too. On loopback, that arrives whole."""
+
+    accept_stream: AcceptStream | None = None
+
+    def data_received(self, data: bytes) -> None:
+        accept, self.accept_stream = self.accept_stream, None
+        is_ticket = data.startswith(TICKET_MARK) and len(data) == len(TICKET_MARK) + TICKET_BYTES
+        if accept is None or self._transport is None or not is_ticket:
+            super().data_received(data)
+            return
+        sock = self._transport.get_extra_info("socket").dup()
+        self.abort("it has a ticket", warn=False)
+        accept(data.removeprefix(TICKET_MARK), sock)
+
+
 class Server(Generic[M]):
     """Listens at one address and passes the messages of admitted clients to a Handler.
 
@@ -211,7 +227,7 @@ class Server(Generic[M]):
                 self._start_tls(sock, self._tls)
             else:
                 self._server = await asyncio.get_running_loop().create_server(
-                    self._connection, sock=sock, backlog=_ACCEPTED_PER_TURN
+                    self._plain_connection, sock=sock, backlog=_ACCEPTED_PER_TURN
                 )
         except BaseException:
             sock.close()
@@ -244,6 +260,13 @@ class Server(Generic[M]):
                 await connection.wait_closed()
             if self._server is not None:
                 await self._server.wait_closed()
+
+    def _plain_connection(self) -> Connection[M]:
+        connection = _PlainConnection(
+            self._codec, self._handler, self._gate, self._tasks, self._limits, self._hello_limit
+        )
+        connection.accept_stream = self._accept_stream
+        return connection
 
     def _connection(self) -> Connection[M]:
         return Connection(

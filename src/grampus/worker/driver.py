@@ -61,7 +61,7 @@ from grampus.worker.staging.blob_cleanup import BlobCleanup
 from grampus.worker.task_logs.log_sender import LogSender
 from grampus.worker.task_logs.time_recorder import TimeRecorder
 from grampus.worker.task_logs.unsent_logs import UnsentLogs
-from grampus.worker.visits.visits import Visits
+from grampus.worker.visits.visits import Visits, call_back
 from grampus.worker.warden_notices import NoticeReader
 from grampus.worker.warden_supervisor import WardenSupervisor, WorkerIdentity
 from grampus.worker.workspace import WorkerCalls, Workspace
@@ -215,7 +215,8 @@ class Worker:
             workspace.logs,
             self._request,
         )
-        self._visits = Visits(self._staged, self._relay, lambda: self._core.session)
+        dial = partial(call_back, routes, self._addresses)
+        self._visits = Visits(self._staged, self._relay, lambda: self._core.session, dial)
         self._registration = Registration(
             self._supervisor,
             self._staged,

@@ -20,6 +20,7 @@ from grampus.errors import Refused
 from grampus.protocol import (
     Ack,
     Assign,
+    ConnectCommand,
     Forget,
     GetBlob,
     GetDiagnostics,
@@ -34,7 +35,6 @@ from grampus.protocol import (
     RunEnded,
     StartCommand,
     Sync,
-    UseCommand,
 )
 from grampus.protocol.diagnostics import Describe
 from grampus.protocol.session import MAX_RESULTS, UnsyncedTime
@@ -183,6 +183,7 @@ class Registration:
             isolation_gap=". ".join(filter(None, (level.gap, *self._surprises()))),
             power_cuts=self._power_cuts(),
             misplaced_settings=offer.misplaced_settings,
+            streams_commands=True,
         )
 
     def on_confirmed(self, sent: int) -> None:
@@ -257,7 +258,7 @@ class Registration:
         match message:
             case ReadLog():
                 return await self._logs.read(message)
-            case StartCommand() | UseCommand() | OpenPort() if self._visits is not None:
+            case StartCommand() | ConnectCommand() | OpenPort() if self._visits is not None:
                 return await self._visits.answer(message)
             case GetDiagnostics() if self.describe is not None:
                 return await self.describe(message.limit)

@@ -9,12 +9,13 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import httpx
+import psutil
 import pytest
 
 from tests.browser.options import OPTIONS
 from tests.support.ports import free_ports
 from tests.support.processes.cluster import Site
-from tests.support.processes.node import Ground, until
+from tests.support.processes.node import Ground, programs_of_run, until
 from tests.support.requirements import chromium
 
 pytestmark = pytest.mark.nginx
@@ -87,6 +88,7 @@ def test_uploads_streams_and_escaped_paths_pass(laptop, tmp_path):
     follow = [*laptop.base_command, "run", "logs", run, "job", "-f"]
     with subprocess.Popen(follow, env=laptop.env, stdout=subprocess.PIPE) as logs:
         assert b"3000000" in logs.stdout.readline()
+        assert said(laptop, "run", "exec", run, "--", "sh", "-c", "wc -c < data") == "3000000"
         said(laptop, "run", "cancel", run)
     said(laptop, "kv", "put", "/a//b c", "kept")
     assert said(laptop, "kv", "get", "/a//b c") == "kept"
@@ -100,11 +102,16 @@ def test_a_proxy_verifies_a_cluster_and_can_keep_the_path(tmp_path):
     url = site.env["GRAMPUS_URL"] = f"http://{public}/ops/grampus"
     rules = block("nginx", {"/etc/nginx": str(data / "tls")}, index=1)
     rules += f"server {{ listen {public}; location /ops/ {{ proxy_pass https://{server}; }} }}"
+    rules += "proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade;"
+    rules += "proxy_set_header Connection upgrade;"
     site.write("nginx.conf", NGINX % rules)
     with contextlib.ExitStack() as stack:
         stack.callback(site.end)
         secret = str(site.write("secret", "s" * 32))
-        site.launch("a", "--peers", server, "--secret-file", secret).ready(pattern="ready .*\n")
+        secrets = ["--secret-file", secret, "--worker-secrets", tmp_path / "groups"]
+        (tmp_path / "groups").mkdir()
+        site.write("groups/default", "w" * 32).chmod(0o600)
+        site.launch("a", "--peers", server, *map(str, secrets)).ready(pattern="ready .*\n")
         command = ["nginx", "-p", tmp_path, "-e", "stderr", "-c", "nginx.conf"]
         stack.callback(stack.enter_context(subprocess.Popen(command)).terminate)
         until((tmp_path / "nginx.pid").exists)
@@ -113,6 +120,27 @@ def test_a_proxy_verifies_a_cluster_and_can_keep_the_path(tmp_path):
         options = ["--server", url, "--token-file", str(data / "token")]
         said(site, *options, "kv", "put", "/a//b c", "kept")
         assert said(site, *options, "kv", "get", "/a//b c") == "kept"
+        check_commands(site, options, f"https://{server}")
+
+
+def check_commands(site, options, direct):
+    """Only the proxy's TLS keeps a command's bytes in the server's own process."""
+    join = ["--join", site.address("a"), "--secret-file", str(site.folder / "groups/default")]
+    site.folder_of("w").mkdir()
+    site.worker("w", *join)
+    (folder := site.folder / "job").mkdir()
+    run = said(site, *options, "submit", "-d", "--folder", str(folder), "sleep", "600")
+    until(lambda: programs_of_run(run))
+    data, server = os.urandom(20 << 20), psutil.Process(site.servers["a"].process.pid)
+    ca = str(site.folder_of("a") / "tls/ca.pem")
+    for more, is_spliced in ([], False), (["--server", direct, "--ca", ca], True):
+        command = [*site.base_command, *options, "run", "exec", *more, run, "--", "sh", "-c"]
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0}
+        with subprocess.Popen([*command, "echo; cat"], env=site.env, **pipes) as process:
+            assert process.stdout.read(1) == b"\n"
+            children = [each.cmdline() for each in server.children()]
+            assert process.communicate(data, 200)[0] == data
+        assert any("grampus.system.splice" in each for each in children) == is_spliced
 
 
 @pytest.mark.browser

@@ -7,6 +7,7 @@ import subprocess
 import tempfile
 import uuid
 from contextlib import contextmanager
+from copy import copy
 from pathlib import Path
 
 import httpx
@@ -17,7 +18,7 @@ from tests.support.fakes.fake_gpus import FakeGpus
 from tests.support.ports import free_port
 from tests.support.processes.cluster import site
 from tests.support.processes.lan import machines
-from tests.support.processes.node import until
+from tests.support.processes.node import programs_of_run, until
 from tests.support.waiting import PATIENCE
 
 pytestmark = [pytest.mark.ssh, pytest.mark.raft]
@@ -164,6 +165,75 @@ def test_the_checks_of_keys_are_on_and_nothing_is_forwarded_back(cluster):
         assert (done.returncode, text in done.stderr) == (255, True), done.stderr
 
 
+def start_work_that_stays(person):
+    """Starts a shell in tmux and a command under `nohup`, and disconnects."""
+    person.ask(person.host, "tmux new -d; nohup sleep 4246 > /dev/null 2>&1 &")
+
+
+def check_work_that_stays(person):
+    typed = "echo $GRAMPUS_RUN $(command -v python) > seen.tmp; mv seen.tmp seen"
+    person.ask(person.host, f"tmux send-keys '{typed}' Enter")
+    wait = "until [ -e seen ]; do sleep 0.1; done; cat seen; rm seen; command -v python"
+    run, in_tmux, in_job = person.ask(person.host, wait).split()
+    assert (run, in_tmux) == (person.id, in_job)
+
+
+def has_work(person):
+    return {"tmux new -d", "sleep 4246"} <= set(programs_of_run(person.id))
+
+
+def test_each_job_has_its_own_tmux_and_work_lasts_as_long_as_the_job(cluster):
+    anna = copy(cluster.anna)
+    other = copy(anna)
+    for person, workflow in (anna, "ml_one"), (other, "ml_two"):
+        person.start(
+            cluster, workflow, "workflow: NAME\ntasks: {fit: {shell: echo - -; sleep 600}}"
+        )
+        start_work_that_stays(person)
+    check_work_that_stays(other)
+    assert has_work(anna)
+    assert has_work(other)
+    with anna.client() as client:
+        client.cancel(other.id)
+        until(lambda: not programs_of_run(other.id))
+        check_work_that_stays(anna)
+        client.cancel(anna.id)
+
+
+def check_shared_memory(cluster):
+    anna = copy(cluster.anna)
+    task = "{shell: echo - -; sleep 600, resources: {memory: 100Mi}}"
+    anna.start(cluster, "ml_small", f"workflow: NAME\ntasks: {{fit: {task}}}")
+    hog = "python -c 'import time; data = 60_000_000 * b\"x\"; time.sleep(600)'"
+    for _ in range(2):
+        anna.run(*anna.ssh, anna.host, f"nohup {hog} > /dev/null 2>&1 &")
+    with anna.client() as client:
+        assert client.wait(anna.id, PATIENCE).state == "FAILED"
+        assert "ran out of memory" in client.task(anna.id, "fit").attempts[0].error
+
+
+def test_what_a_visitor_starts_counts_toward_the_memory_of_the_job(cluster):
+    check_shared_memory(cluster)
+
+
+@pytest.mark.peers
+def test_without_cgroups_it_counts_too_and_outlasts_the_workers_process(tmp_path):
+    prefix = ["env", "GRAMPUS_CGROUP=none"]
+    with two_teams(tmp_path, "a", prefix=prefix) as cluster:
+        check_shared_memory(cluster)
+        start_work_that_stays(anna := cluster.anna)
+        with anna.shell() as (_, expect):
+            expect("tty", "/dev/pts/")
+            cluster.workers["w"].process.kill()
+            cluster.workers["w"].process.wait()
+            cluster.worker("w", "--gpus", "all", "--slots", "6", prefix=prefix)
+            expect("echo $((6*7))x", "42x")
+        check_work_that_stays(anna)
+        with anna.client() as client:
+            client.cancel(anna.id)
+        until(lambda: not programs_of_run(anna.id))
+
+
 def check_shell_and_port(cluster, meanwhile=lambda: None):
     """As an editor does, this starts a server in the job and forwards a port to it."""
     anna, near, far = cluster.anna, free_port(), free_port()
@@ -176,7 +246,7 @@ def check_shell_and_port(cluster, meanwhile=lambda: None):
         with anna.client() as client:
             client.cancel(anna.id)
         assert process.wait(PATIENCE) == 255
-    until(lambda: not any("http.server" in line for line in cluster.processes().values()))
+    until(lambda: not programs_of_run(anna.id))
 
 
 def test_a_shell_forwards_a_port_and_ends_with_the_job(cluster):
@@ -203,7 +273,9 @@ def test_only_its_owner_enters_a_kernel(cluster):
 def test_a_session_outlives_the_leader(tmp_path):
     with two_teams(tmp_path, "abc") as cluster:
         check_surroundings(cluster)
+        start_work_that_stays(cluster.hugo)
         check_shell_and_port(cluster, lambda: cluster.kill(cluster.leader()))
+        check_work_that_stays(cluster.hugo)
 
 
 @pytest.mark.peers
@@ -234,6 +306,9 @@ def test_under_landlock_the_user_logs_in_to_the_workers_account(tmp_path):
         assert f"connect to gpu@{anna.host}" in anna.run(*anna.ssh, anna.host, "true").stderr
         found = anna.ask(f"gpu@{anna.host}", "echo $CUDA_VISIBLE_DEVICES $PWD; cat ~/team")
         assert found == f"{anna.gpu} {anna.folder}\nml_fit\n"
+        anna.host = f"gpu@{anna.host}"
+        start_work_that_stays(anna)
+        check_work_that_stays(anna)
 
 
 @pytest.mark.peers
@@ -258,3 +333,5 @@ def test_an_ordinary_users_worker_behind_nat(monkeypatch):
         found = anna.ask(anna.host, "whoami; tty; pwd", "-tt", "-q").split()
         assert found[::2] == ["nobody", anna.folder]
         assert found[1].startswith("/dev/pts/")
+        start_work_that_stays(anna)
+        check_work_that_stays(anna)

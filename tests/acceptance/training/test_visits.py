@@ -2,6 +2,7 @@
 
 import os
 import select
+import signal
 import subprocess
 import termios
 from contextlib import closing, suppress
@@ -12,7 +13,7 @@ import websocket
 
 from grampus.sdk.client import Client
 from tests.support.processes.cluster import site
-from tests.support.processes.node import until
+from tests.support.processes.node import programs_of_run, until
 
 pytestmark = pytest.mark.raft
 
@@ -89,6 +90,11 @@ class Job:
         url = f"{self.cluster.url}/api/v1/runs/{self.run}/{path}"
         return httpx.post(url, json=body, headers=headers, trust_env=False, timeout=60)
 
+    def get(self, path, user="anna", **headers):
+        headers["Authorization"] = f"Bearer {self.cluster.tokens[user]}"
+        url = f"{self.cluster.url}/api/v1/runs/{self.run}/{path}"
+        return httpx.get(url, headers=headers, trust_env=False, timeout=60)
+
 
 @pytest.fixture
 def job(cluster):
@@ -111,7 +117,7 @@ def test_a_command_has_the_variables_that_are_set_after_the_start(cluster, optio
 
 
 def test_a_command_has_the_surroundings_of_the_task_and_its_own_streams(job):
-    data = os.urandom(1 << 20)
+    data = os.urandom(20 << 20)
     script = f"cat; kill -0 {job.pid} && echo $PWD $COLOUR $GRAMPUS_TASK$GRAMPUS_OUTPUT >&2; exit 9"
     process = job.cli("exec", "--", "sh", "-c", script)
     stdout, stderr = process.communicate(data, 60)
@@ -144,24 +150,59 @@ def test_a_shell_follows_its_terminal_and_ends_with_the_task(job):
     os.close(slave)
     assert job.client.wait(job.run, 60).state == "SUCCEEDED"
     assert job.client.result(job.run, "fit") == 7
-    assert not [line for line in job.cluster.processes().values() if "sleep 4243" in line]
-    assert "fit has ended (SUCCEEDED)" in job.post("tasks/fit/commands").text
+    until(lambda: not programs_of_run(job.run))
+    assert "fit has ended (SUCCEEDED)" in job.post("tasks/fit/commands", key="ab" * 32).text
 
 
-def test_only_the_author_gets_in_and_requests_can_be_repeated(job):
-    path = f"commands/{job.post('tasks/fit/commands', command=['cat']).json()['id']}"
+def test_only_the_author_gets_in_and_a_command_waits_for_its_client(job):
+    started = job.post("tasks/fit/commands", command=["touch", "ran"], key="ab" * 32)
+    path = f"commands/{started.json()['id']}"
     for user in "ben", "olga":
         assert job.post("tasks/fit/commands", user).status_code == 403
         assert job.post("tasks/fit/ports", user, port=int(job.port)).status_code == 403
-        assert job.post(path, user).status_code == 403
-    assert job.post(path, "root").status_code == 404
-    first = job.post(path, stdin="YWJj", piece=1).json()
-    assert first["taken"] == job.post(path, stdin="YWJj").json()["taken"] == 3
-    assert job.post(path, piece=1).json() == first
-    assert "later has no process" in job.post("tasks/later/commands").text
+        assert job.get(path, user, Upgrade="websocket").status_code == 403
+    assert job.get(path, "root", Upgrade="websocket").status_code == 404
+    assert "let it pass on WebSockets" in job.get(path).text
+    assert "client is from before Grampus 0.8" in job.post("tasks/fit/commands").text
+    assert not os.path.exists(f"{job.folder}/ran")
+    assert "later has no process" in job.post("tasks/later/commands", key="ab" * 32).text
     headers = {"Authorization": f"Bearer {job.cluster.tokens['root']}"}
     audit = httpx.get(f"{job.cluster.url}/api/v1/audit", headers=headers, trust_env=False)
-    assert f"{job.run}/fit: cat" in audit.text
+    assert f"{job.run}/fit: touch ran" in audit.text
+
+
+def test_a_command_outlasts_its_connection_but_not_its_token(job):
+    cluster = job.cluster
+    with cluster.client() as admin:
+        cluster.tokens["brief"] = admin.tokens.create("brief", user="anna").token
+        with job.cli("exec", "--", "cat", user="brief") as process:
+
+            def echo(line):
+                process.stdin.write(line)
+                process.stdin.flush()
+                return process.stdout.readline()
+
+            assert echo(b"one\n") == b"one\n"
+            for pid, line in cluster.processes().items():
+                if "grampus.system.splice" in line:
+                    os.kill(pid, signal.SIGKILL)
+            assert echo(b"two\n") == b"two\n"
+            admin.tokens.revoke("brief", user="anna")
+            assert process.wait(60) != 0
+            assert b"token" in process.stderr.read()
+
+
+def test_a_command_is_hung_up_on_when_its_client_leaves(job):
+    script = "nohup sleep 4244 & sleep 4245 & wait"
+
+    def sleeping():
+        return [each[6:] for each in programs_of_run(job.run) if each.startswith("sleep")]
+
+    with job.cli("exec", "--", "sh", "-c", script) as process:
+        until(lambda: sleeping() == ["4244", "4245"])
+        process.terminate()
+        assert process.wait(60) == 143
+    until(lambda: sleeping() == ["4244"])
 
 
 def test_a_port_opens_only_for_its_visitor_and_only_while_the_task_listens(job):

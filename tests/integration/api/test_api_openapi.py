@@ -47,7 +47,7 @@ EXPECTED = {
     "GET /api/v1/runs/{id}/tasks/{task}/inputs",
     "GET /api/v1/runs/{id}/tasks/{task}/rendered-inputs",
     "POST /api/v1/runs/{id}/tasks/{task}/commands",
-    "POST /api/v1/runs/{id}/commands/{command}",
+    "GET /api/v1/runs/{id}/commands/{command}",
     "POST /api/v1/runs/{id}/tasks/{task}/ports",
     "GET /api/v1/runs/{id}/tasks/{task}/files/{name}",
     "GET /api/v1/reservations", "POST /api/v1/reservations", "DELETE /api/v1/reservations",

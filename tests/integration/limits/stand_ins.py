@@ -9,7 +9,7 @@ from grampus.api.backend import GatewayStatus, LedgerCheck
 from grampus.api.service_calls import ServiceReply
 from grampus.domain.health.files import FileCheck
 from grampus.ledger.bucket.queries import StorageView
-from grampus.protocol import CommandState, LogChunk, OpenPort, PortOpened
+from grampus.protocol import CommandReady, LogChunk, OpenPort, PortOpened
 from grampus.rpc.certificates import create_authority
 
 LOG = b"a line of output, as long as lines usually are\n" * 170_000
@@ -23,7 +23,7 @@ def returning(value):
 
 
 async def visit(request):
-    return PortOpened("") if isinstance(request, OpenPort) else CommandState(0, bytes(256 * 1024))
+    return PortOpened("") if isinstance(request, OpenPort) else CommandReady()
 
 
 async def read_log(asked):

@@ -36,6 +36,13 @@ def says_something(pipe: IO[bytes], within: float) -> bool:
         return bool(selector.select(within))
 
 
+def programs_of_run(run: str) -> list[str]:
+    """Returns the sorted command lines of the processes that have this run's variables."""
+    found = (each.info for each in psutil.process_iter(["environ", "cmdline"]))
+    own = [each for each in found if (each["environ"] or {}).get("GRAMPUS_RUN") == run]
+    return sorted(" ".join(each["cmdline"] or ()) for each in own)
+
+
 class Ground:
     """Data, state and files below one folder."""
 

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from grampus.api.http.server_list import server_list_header
-from grampus.cli.run.visits.remote_command import RemoteCommand
+from grampus.cli.run.visits.ssh import ServerMemory
 from grampus.errors import ServerUnreachable
 from grampus.http_client.address import Address
 from grampus.http_client.connections import NotConnected, Response, TimedOut
@@ -123,20 +123,19 @@ def test_a_client_that_only_reads_a_stream_asks_now_and_then_over_its_own_connec
         assert cluster.transport.all_addresses()[1].url == f"https://{spare}:1"
 
 
-def test_a_remote_command_continues_at_a_server_that_it_has_learned_of(monkeypatch) -> None:
-    def send(address: Address, *more: object, **named: object) -> Mock:
-        response = cluster._send(address, *more, **named).read()
-        cluster.members, cluster.dead = "ac", "a" * cluster.members.count("c")
-        body = b'{"id": "1", "stdout": "", "stderr": "", "exit": %s}'
-        code = b"7" if address.url == "https://c:1" else b"null"
-        return Mock(read=lambda: Response(200, response.headers, body % code))
+def test_ssh_begins_with_the_servers_that_its_last_connection_has_learned_of(tmp_path) -> None:
+    def connect(given: str, members: str) -> str:
+        """Returns the order in which it has begun."""
+        cluster, memory = Cluster(given, ""), ServerMemory(tmp_path)
+        memory.recall(cluster.transport)
+        order = "".join(url.removeprefix("https://")[0] for url in cluster.transport.urls)
+        cluster.members = members
+        cluster.ask()
+        memory.save()
+        return order
 
-    cluster = Cluster("a", "a")
-    cluster.transport._connections = connections = Mock(send=send)
-    monkeypatch.setattr("grampus.http_client.transport.ConnectionPool", lambda: connections)
-    for name in ("threading", "signal.signal"):
-        monkeypatch.setattr(f"grampus.cli.run.visits.remote_command.{name}", Mock())
-    assert RemoteCommand(cluster.transport, "r", False).run("t", []) == 7
+    cases = [("a", "ab"), ("a", "bc"), ("a", ""), ("a", "cd"), ("x", "")]
+    assert [connect(*each) for each in cases] == ["a", "ab", "bca", "bca", "x"]
 
 
 def test_a_removed_spare_is_forgotten_but_a_response_without_a_list_removes_none() -> None:

@@ -11,7 +11,6 @@ from unittest.mock import AsyncMock, Mock, call
 import pytest
 
 from grampus.cli.drill import probes
-from grampus.cli.run.visits import remote_command
 from grampus.cli.workbench.folder_sync import SyncedFolder
 from grampus.errors import NoQuorum
 from grampus.gateway import proxy, reporter
@@ -58,16 +57,6 @@ def test_a_probe_goes_on_after_a_failure(monkeypatch):
     probe = probes.Probe("keys", request)
     waiting.until(lambda: probe.has_succeeded_since(0))
     probe.stop()
-
-
-def test_each_new_size_of_a_terminal_is_sent_once(monkeypatch):
-    monkeypatch.setattr(remote_command, "_RESIZE_S", SHORT)
-    monkeypatch.setattr(remote_command, "_KEEP_ALIVE_S", float("inf"))
-    post = Mock()
-    sizes = Mock(side_effect=[(24, 80), (30, 80), (30, 80), (24, 80), Enough])
-    with pytest.raises(Enough):
-        remote_command.RemoteCommand._send_sizes(Mock(_size=sizes, _sent_size=(24, 80), _post=post))
-    assert [each.args[0]["terminal"] for each in post.call_args_list] == [(30, 80), (24, 80)]
 
 
 def test_a_synced_folder_takes_its_name_again_after_losing_its_session():

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Iterable
 from functools import partial
 from typing import Any
-from unittest.mock import ANY, AsyncMock, Mock
+from unittest.mock import ANY
 
 import pytest
 
@@ -15,7 +15,6 @@ from grampus.domain.run import AttemptState
 from grampus.errors import NoQuorum, ProtocolError, Refused, ServerUnreachable
 from grampus.protocol import (
     ClusterRequest,
-    CommandState,
     FindDeleted,
     Forget,
     GetConnectedWorkers,
@@ -39,7 +38,7 @@ from grampus.protocol import (
     Reports,
     Stamp,
     StampUpdate,
-    UseCommand,
+    StartCommand,
 )
 from grampus.scheduler.core.inputs import (
     EnvironmentsReported,
@@ -51,7 +50,6 @@ from grampus.scheduler.core.inputs import (
 from grampus.scheduler.workers import unreachable_workers as module
 from grampus.scheduler.workers.connections import WorkerConnections
 from grampus.scheduler.workers.unreachable_workers import SILENCE_TIMEOUT_MS
-from grampus.scheduler.workers.visit_pacing import MAX_DELAY_S, MAX_RATE
 from tests.support.looped import looped
 
 
@@ -401,23 +399,11 @@ async def test_the_previous_release_is_the_oldest_that_can_register() -> None:
 
 
 @looped
-async def test_all_commands_share_one_rate_and_keystrokes_do_not_wait(monkeypatch) -> None:
-    async def delay(id: str, stdin: int = 0, stdout: int = 0, stderr: int = 0) -> float:
-        answer = CommandState(0, bytes(stdout), bytes(stderr))
-        roster.request_worker = AsyncMock(return_value=answer)
-        assert await roster.visit(UseCommand(7, id, stdin=bytes(stdin))) is answer
-        return round(clock.sleep.call_args.args[0], 3)
-
+async def test_a_worker_of_the_last_release_is_given_no_command() -> None:
     roster, _, (line, _) = a_roster(Clock())
     await register(roster, line)
-    clock = Mock(sleep=AsyncMock(), get_running_loop=lambda: Mock(time=lambda: now))
-    monkeypatch.setattr("grampus.scheduler.workers.connections.asyncio", clock)
-    now, size = 100, round(0.4 * MAX_RATE)
-    assert [await delay("a", size), await delay("b", 0, size)] == [0, 0.3]
-    assert [await delay("c", 0, 0, size), await delay("d", 1, 1)] == [0.7, 0]
-    assert await delay("a", size) == MAX_DELAY_S
-    now += MAX_DELAY_S
-    assert await delay("a", size) == 0.4
+    with pytest.raises(Refused, match=r"worker w1 is from before Grampus 0\.8.*upgrade it"):
+        await roster.visit(StartCommand(7, 1, "id", [], key=b"key"))
 
 
 class Intake:

@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from grampus.errors import NotFound, Refused
-from grampus.protocol import OpenPort
+from grampus.protocol import ConnectCommand, OpenPort, StartCommand
 from grampus.worker.visits import visits
 
 SESSION = 7
@@ -37,7 +37,7 @@ def relay():
 def open_port(monkeypatch, relay):
     monkeypatch.setattr(visits, "Listener", Listener)
     staged = {n: SimpleNamespace(slot=n, shim=pid) for n, pid in SHIMS.items()}
-    worker = visits.Visits(staged, relay, lambda: SESSION)
+    worker = visits.Visits(staged, relay, lambda: SESSION, None)
     worker._commands = {str(n): SimpleNamespace(n=n, pid=pid) for n, pid in COMMANDS.items()}
 
     def open_port(n, port, session=SESSION):
@@ -65,7 +65,7 @@ def worker(monkeypatch, relay):
     monkeypatch.setattr(visits, "Listener", Listener)
     staged = Mock(get=lambda n: SimpleNamespace(slot=n, shim=1001))
     staged.running.return_value = [SimpleNamespace(n=1)]
-    worker = visits.Visits(staged, relay, lambda: SESSION)
+    worker = visits.Visits(staged, relay, lambda: SESSION, None)
     worker._now = lambda: 100 + visits.UNUSED_S
     return worker
 
@@ -82,17 +82,33 @@ def test_a_port_closes_with_its_task_its_listener_or_its_last_use(
     assert ("s" in worker._ports, relay.remove.called) == (stays, not stays)
 
 
-def test_a_command_stops_with_its_task_and_is_forgotten_once_unused_and_reaped(worker):
+def test_a_command_stops_with_its_task_and_is_forgotten_without_processes_and_client(worker):
     commands = {
-        "running": Mock(n=1, used_at=100),
-        "ended": Mock(n=2, used_at=100),
-        "unused": Mock(n=1, used_at=99),
-        "dying": Mock(n=1, used_at=99, release=lambda: False),
+        "running": Mock(n=1, account="ada"),
+        "ended": Mock(n=2, pid=0, account="ada"),
+        "over": Mock(n=1, pid=0, has_client=False),
+        "tmux": Mock(n=1, has_client=False),
     }
     worker._commands = dict(commands)
     worker._check()
     assert [name for name, each in commands.items() if each.stop.called] == ["ended"]
-    assert list(worker._commands) == ["running", "ended", "dying"]
+    assert list(worker._commands) == ["running", "ended", "tmux"]
+    assert worker.count_commands() == {"ada": 2}
+    with pytest.raises(NotFound, match="the command is gone"):
+        asyncio.run(worker.answer(ConnectCommand(SESSION, "tmux", "", b"")))
+
+
+def test_the_folder_of_tmux_is_removed_with_its_task(worker, tmp_path):
+    for n in 1, 2:
+        (tmp_path / f"{n}/tmux-0").mkdir(parents=True)
+        worker._tmux_folders[n] = str(tmp_path / str(n))
+    worker._check()
+    assert [each.name for each in tmp_path.iterdir()] == ["1"]
+
+
+def test_a_command_from_a_server_of_the_last_release_is_refused(worker):
+    with pytest.raises(Refused, match="upgrade all servers"):
+        asyncio.run(worker.answer(StartCommand(SESSION, 1, "id", [])))
 
 
 @pytest.mark.parametrize(

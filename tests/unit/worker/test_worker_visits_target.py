@@ -58,7 +58,16 @@ def test_the_main_process_is_below_the_wrappers_of_grampus(proc, programs, has_i
 )
 def test_a_command_gets_the_variables_of_the_task_but_not_its_result_file(proc, term, more):
     private = ("GRAMPUS_OUTPUT", "GRAMPUS_SPEC", "GRAMPUS_SECRETS", "GRAMPUS_MLFLOW_MASKS")
-    started = ["PATH=/a=b", "GRAMPUS_RUN=old", "PLAIN=old", "RENDERED=old", "a title", "=x"]
+    private += ("TMUX", "TMUX_TMPDIR")
+    started = [
+        "PROMPT_COMMAND=own",
+        "PATH=/a=b",
+        "GRAMPUS_RUN=old",
+        "PLAIN=old",
+        "RENDERED=old",
+        "a title",
+        "=x",
+    ]
     proc(2, 1, environ="\0".join([*started, *(f"{name}=x" for name in private)]))
     task = Task("load", Python("m:f"), env={"PLAIN": "new", "RENDERED": "{{ run.id }}"})
     process = Process([], {"HOME": "/h", "PATH": "/given", "GRAMPUS_RUN": "r1"}, "/", b"spec")
@@ -66,7 +75,29 @@ def test_a_command_gets_the_variables_of_the_task_but_not_its_result_file(proc, 
     invocation.spec = msgspec.json.encode(task)
     staged = StagedAttempt(1, invocation, "r1/load.2", False, process=process)
     expected = [b"HOME=/h", b"PATH=/a=b", b"GRAMPUS_RUN=r1", b"PLAIN=new", b"RENDERED=r1"]
+    expected.append(b"PROMPT_COMMAND=own")
     assert sorted(target.read_variables(staged, 2, term)) == sorted(expected + more)
+
+
+@pytest.mark.parametrize(("tmp", "base"), [("/t", "/t"), ("t", "/tmp"), ("/t" * 26, "/tmp")])
+def test_each_attempt_has_a_short_folder_for_tmux(tmp, base):
+    def folder(stem, mark):
+        env = [f"TMPDIR={tmp}".encode(), f"GRAMPUS_MARK={mark}".encode()]
+        return target.tmux_folder(StagedAttempt(1, None, stem, False), env)
+
+    folders = {
+        folder("r/t.1", "a"),
+        folder("r/t.1", "a"),
+        folder("r/t.2", "a"),
+        folder("r/t.1", "b"),
+    }
+    assert list(map(os.path.dirname, folders)) == [base] * 3
+
+
+def test_tmux_is_given_its_socket_only_if_the_real_path_is_too_long(tmp_path):
+    (link := tmp_path / "link").symlink_to("/" + "x" * 80)
+    assert target.tmux_variables("/t") == [b"TMUX_TMPDIR=/t"]
+    assert target.tmux_variables(str(link))[1:] == [f"TMUX={link}/default,0,0".encode()]
 
 
 def test_rendered_variables_are_shown_while_the_task_runs_unless_they_are_too_long(monkeypatch):

@@ -23,6 +23,7 @@ from msgspec.structs import replace
 from grampus.api.attempt_credentials import ADDRESS_PATH
 from grampus.api.dependencies import AppState
 from grampus.api.http.connection_limits import HttpConnection, HttpServer, LimitedSocket
+from grampus.api.http.switched_connections import SwitchedConnections
 from grampus.api.identity.authentication import MAX_UNHEARD_MS, Authenticator
 from grampus.auth.login import LoginChecker
 from grampus.domain.access.caller import Caller
@@ -71,6 +72,7 @@ class ApiServer:
         self.port = port
         self._shared: AppState = app.state.shared
         self._authenticator: Authenticator = app.state.authenticator
+        self._switched: SwitchedConnections = app.state.switched
         self._socket: LimitedSocket | None = None
         self._over = asyncio.Event()
         self._over.set()
@@ -207,4 +209,5 @@ class ApiServer:
             server.close()
         for task in self._server.server_state.tasks:
             task.cancel()
+        self._switched.close()
         listener.close()

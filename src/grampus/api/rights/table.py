@@ -87,7 +87,7 @@ RULES: dict[str, Rule] = {
     **_rows(VIEWER, On.RUN, "exportTable", "getTable"),
     **_rows(AUTHOR, On.RUN, "getTaskInputs"),
     # Apart from admins, these are only for the person who applied the run's version.
-    **_rows(AUTHOR, On.RUN, "startCommand", "useCommand", "openPort"),
+    **_rows(AUTHOR, On.RUN, "startCommand", "connectCommand", "openPort"),
     **_rows(VIEWER, On.RUN, "listRunMetrics", "listTaskFiles", "getTaskFile", "getRenderedInputs"),
     **_rows(OPERATOR, On.BODY, "startRun", "startRuns", "startBackfill", "previewBackfill"),
     **_rows(OPERATOR, On.BODY, "planRerun"),

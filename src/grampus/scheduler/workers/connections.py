@@ -72,7 +72,7 @@ from grampus.protocol import (
     version_mismatch_reason,
 )
 from grampus.protocol.handshake import DEPOSED
-from grampus.protocol.visits import CommandState, UseCommand, VisitRequest
+from grampus.protocol.visits import TOO_OLD_FOR_COMMANDS, StartCommand, VisitRequest
 from grampus.rpc.connection import Connection
 from grampus.rpc.subject import Subject
 from grampus.scheduler.core.inputs import (
@@ -97,7 +97,6 @@ from grampus.scheduler.workers.power_cut_warnings import PowerCutWarnings
 from grampus.scheduler.workers.reports import ReportWriter
 from grampus.scheduler.workers.unisolated import UnisolatedWorkers
 from grampus.scheduler.workers.unreachable_workers import Heartbeats
-from grampus.scheduler.workers.visit_pacing import VisitPacing
 from grampus.scheduler.workers.worker_sessions import WorkerSessions
 
 log = logging.getLogger("grampus.master")
@@ -230,7 +229,6 @@ class WorkerConnections:
         self.unisolated = UnisolatedWorkers(self._registrations)
         #: `Register.definitions`, by session.
         self._definitions: dict[int, int] = {}
-        self._visit_pacing = VisitPacing()
         self._gangs = gangs
         #: The last `Ping.skew`, by session.
         self._skews: dict[int, int] = {}
@@ -598,11 +596,10 @@ class WorkerConnections:
         if request.session not in self._control:
             raise ServerUnreachable("the task's worker is not connected")
         worker = self._names[request.session]
-        answer = await self.request_worker(worker, request, within)
-        if isinstance(request, UseCommand) and isinstance(answer, CommandState):
-            size = len(request.stdin) + len(answer.stdout) + len(answer.stderr)
-            await asyncio.sleep(self._visit_pacing.delay(size, asyncio.get_running_loop().time()))
-        return answer
+        if isinstance(request, StartCommand):
+            if not self._registrations[request.session].streams_commands:
+                raise Refused(f"worker {worker} {TOO_OLD_FOR_COMMANDS}: upgrade it")
+        return await self.request_worker(worker, request, within)
 
     async def diagnose(self, question: GetDiagnostics, within: float) -> Message:
         """Passes the question to the worker of its session."""

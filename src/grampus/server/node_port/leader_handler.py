@@ -12,6 +12,7 @@ from grampus.domain.resources.room import Wish
 from grampus.errors import NotLeader
 from grampus.protocol import (
     ClockStatusResponse,
+    ConnectCommand,
     ConnectedWorker,
     ConnectedWorkersResponse,
     ExplanationResponse,
@@ -25,7 +26,6 @@ from grampus.protocol import (
     StartCommand,
     Traffic,
     TrafficCounted,
-    UseCommand,
     WorkersCutOff,
 )
 from grampus.protocol.visits import VisitRequest
@@ -75,7 +75,7 @@ class LeaderHandler:
         match message:
             case ReadLog():
                 return await self._logs.read(message)
-            case StartCommand() | UseCommand() | OpenPort():
+            case StartCommand() | ConnectCommand() | OpenPort():
                 return await self._visit(message)
             case GetExplanation():
                 found = await self._explainer(message.run, message.task or None)

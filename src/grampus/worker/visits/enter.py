@@ -1,9 +1,12 @@
 """The program that runs a command in the namespaces of an attempt.
 
 It has three processes. The first stays outside, where the command can't signal it, and kills
-everything below it when the attempt, the command or the connection to the worker ends. The second,
-the keeper, adopts orphans, which would otherwise go to the shim and count as the attempt's. The
-third is the command.
+everything below it when the attempt ends. The second, the keeper, adopts orphans, which would
+otherwise go to the shim and delay the attempt's end. The third is the command. The first two stay
+until nothing is left of what the command has started.
+
+The socket `status` leads to the carrier, which sends a byte when the client has connected, and
+closes it when the client is gone. It gets the exit code, with a second byte if the attempt is over.
 
 It imports everything at the start, because an image doesn't have this Python's files.
 """
@@ -18,10 +21,11 @@ import shutil
 import signal
 import sys
 import termios
+import threading
 import time
 import warnings  # noqa: F401, `os.execvpe` imports it
 from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -38,11 +42,8 @@ from grampus.worker.process.process_tree import descendants, kill_orphans
 
 KILLED, _CANNOT_RUN, _NOT_FOUND = 137, 126, 127
 _KILL_ROUNDS, _KILL_PAUSE_S = 200, 0.005
-_LIMIT_FILES = (
-    *("memory.max", "memory.swap.max", "cpu.max", "cpu.weight"),
-    *("memory.limit_in_bytes", "memory.memsw.limit_in_bytes", "memory.swappiness"),
-    *("cpu.cfs_period_us", "cpu.cfs_quota_us", "cpu.shares"),
-)
+#: The shim first has to read from a cgroup why its attempt has ended. In seconds.
+_CGROUP_DELAY_S = 2.0
 _PR_SET_DUMPABLE, _PR_CAP_AMBIENT, _AMBIENT_RAISE = 4, 47, 2
 _CAPABILITY_VERSION, _CAP_SYS_PTRACE = 0x20080522, 19
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -62,26 +63,46 @@ class Entry(Struct, frozen=True):
     walls: Walls | None = None
 
 
-def main(control: int) -> int:
+def main(control: int, status: int) -> int:
     with open(control, "rb", closefd=False) as file:
         entry = msgspec.json.decode(file.readline(), type=Entry)
-    become_subreaper()
-    with ExitStack() as stack:
-        cgroups = _copy_cgroups(entry, stack)
-        for kind in ("user", "pid", "ipc"):
-            _join(_open_namespace(entry.shim, kind))
-        # Otherwise the attempt could reach hidden files through the keeper's `/proc/PID/root`.
-        _prctl(_PR_SET_DUMPABLE, 0)
-        keeper = _fork(lambda: _keep(entry, cgroups))
-        stack.callback(_kill_all)
-        done = pidfd_open(keeper)
-        poll = select.poll()
-        for fd in (done, entry.pidfd, control):
-            poll.register(fd, select.POLLIN)
-        if done in dict(poll.poll()):
-            return _exit_code(os.waitpid(keeper, 0)[1])
-        _kill_below(keeper)
+    if not os.read(status, 1):
         return KILLED
+    become_subreaper()
+    cgroups = _find_cgroups(entry)
+    for kind in ("user", "pid", "ipc"):
+        _join(_open_namespace(entry.shim, kind))
+    # Otherwise the attempt could reach hidden files through the keeper's `/proc/PID/root`.
+    _prctl(_PR_SET_DUMPABLE, 0)
+    keeper = _fork(lambda: _keep(entry, cgroups, status))
+    try:
+        done = pidfd_open(keeper)
+        os.closerange(0, 3)
+        if _wait_for_keeper(done, entry.pidfd, control):
+            _report(status, _exit_code(os.waitpid(keeper, 0)[1]))
+        else:
+            _report(status, KILLED, 1)
+            _kill_below(keeper)
+    finally:
+        _kill_all()
+    _remove_cgroups(cgroups)
+    return 0
+
+
+def _wait_for_keeper(keeper: int, attempt: int, control: int) -> bool:
+    """Returns False if the attempt ends first. Its worker may restart meanwhile."""
+    poll = select.poll()
+    for fd in (keeper, attempt, control):
+        poll.register(fd, select.POLLIN)
+    while (ready := dict(poll.poll())).keys() == {control} and not os.read(control, 1):
+        poll.unregister(control)
+    return keeper in ready
+
+
+def _report(status: int, *report: int) -> None:
+    """Only the first report counts."""
+    with suppress(OSError):
+        os.write(status, bytes(report))
 
 
 def _kill_below(keeper: int) -> None:
@@ -100,24 +121,12 @@ def _kill_all() -> None:
         time.sleep(_KILL_PAUSE_S)
 
 
-def _copy_cgroups(entry: Entry, stack: ExitStack) -> list[Path]:
-    """Makes cgroups with the attempt's limits. In the attempt's own, a command that takes too much
-    memory would get the attempt killed."""
+def _find_cgroups(entry: Entry) -> list[Path]:
+    """Returns the cgroups that limit the attempt."""
     own, shared = (
         Path(f"/proc/{pid}/cgroup").read_text().splitlines() for pid in (entry.pid, entry.shim)
     )
-    copies = []
-    for line in set(own) - set(shared):
-        _, controllers, path = line.split(":", 2)
-        source = _find_cgroup(controllers, path)
-        copy = source.with_name(f"{source.name}-visit-{os.getpid()}")
-        copy.mkdir()
-        stack.callback(_remove_cgroup, copy)
-        for name in _LIMIT_FILES:
-            if (source / name).exists():
-                (copy / name).write_text((source / name).read_text())
-        copies.append(copy)
-    return copies
+    return [_find_cgroup(*line.split(":", 2)[1:]) for line in set(own) - set(shared)]
 
 
 def _find_cgroup(controllers: str, path: str) -> Path:
@@ -129,9 +138,12 @@ def _find_cgroup(controllers: str, path: str) -> Path:
     raise OSError(f"the cgroup {path} is not mounted")
 
 
-def _remove_cgroup(path: Path) -> None:
-    with suppress(OSError):  # The warden removes what is left.
-        path.rmdir()
+def _remove_cgroups(cgroups: list[Path]) -> None:
+    """The shim can't while a command is in them, and this fails while the attempt is."""
+    time.sleep(_CGROUP_DELAY_S if cgroups else 0)
+    for cgroup in cgroups:
+        with suppress(OSError):
+            cgroup.rmdir()
 
 
 def _open_namespace(pid: int, kind: str) -> int | None:
@@ -145,7 +157,7 @@ def _join(namespace: int | None) -> None:
         raise OSError(ctypes.get_errno(), f"setns: {os.strerror(ctypes.get_errno())}")
 
 
-def _keep(entry: Entry, cgroups: list[Path]) -> int:
+def _keep(entry: Entry, cgroups: list[Path], status: int) -> int:
     for cgroup in cgroups:
         (cgroup / "cgroup.procs").write_text("0")
     forbid_for_good()
@@ -159,15 +171,31 @@ def _keep(entry: Entry, cgroups: list[Path]) -> int:
         if mounts is None:
             landlock.restrict(entry.walls, abi_version())
     os.fchdir(folder)
-    os.closerange(3, os.sysconf("SC_OPEN_MAX"))
+    status = os.dup2(status, 3, inheritable=False)
+    os.closerange(4, os.sysconf("SC_OPEN_MAX"))
     become_subreaper()
     if entry.may_trace and os.geteuid():
         _pass_on_trace_capability()
     command = _fork(lambda: _execute(entry))
-    while (ended := os.wait())[0] != command:
-        continue
-    _kill_all()
-    return _exit_code(ended[1])
+    os.closerange(0, 3)
+    has_ended = threading.Event()
+    threading.Thread(target=_hang_up, args=(status, command, has_ended), daemon=True).start()
+    with suppress(ChildProcessError):
+        while True:
+            pid, result = os.wait()
+            if pid == command and not has_ended.is_set():
+                has_ended.set()
+                _report(status, _exit_code(result))
+    return 0
+
+
+def _hang_up(status: int, command: int, has_ended: threading.Event) -> None:
+    """Does what a terminal does when its user leaves, so `nohup` and tmux work as usual."""
+    with suppress(OSError):
+        os.read(status, 1)
+    if not has_ended.is_set():
+        with suppress(OSError):
+            os.killpg(command, signal.SIGHUP)
 
 
 def _pass_on_trace_capability() -> None:
@@ -192,6 +220,8 @@ def _execute(entry: Entry) -> int:
     for number in signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP}:
         signal.signal(number, signal.SIG_DFL)
     env = dict(os.fsdecode(each).split("=", 1) for each in entry.env)
+    with suppress(OSError):
+        os.mkdir(env["TMUX_TMPDIR"], 0o700)
     # Start-up files could put another Python first on PATH.
     bash = shutil.which("bash", path=env.get("PATH"))
     shell = [bash, "--norc"] if bash else ["/bin/sh"]
@@ -231,4 +261,4 @@ if __name__ == "__main__":
     # The worker imports this module for `Entry`, and doesn't need this one.
     from grampus.worker.visits.sshd import prepare_sshd
 
-    _exit_after(lambda: main(int(sys.argv[1])))
+    _exit_after(lambda: main(*map(int, sys.argv[1:])))

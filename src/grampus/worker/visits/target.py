@@ -2,23 +2,31 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
+import shlex
 from pathlib import Path
 
 from grampus.domain.templates.marks import is_template
 from grampus.tasks.launch import plan
 from grampus.tasks.reports.rendered_env import read_shown
 from grampus.tasks.tracking import mlflow_launch
-from grampus.worker.process.process_tree import children, descendants
+from grampus.worker.process.process_tree import MARK, children, descendants
 from grampus.worker.staging.staged_attempt import StagedAttempt
 
 #: With these, a command would write the attempt's result or read a descriptor that it lacks.
+#: The last ones would lead it to the tmux server of the worker's own terminal.
 _ONLY_FOR_ATTEMPT = (
     "GRAMPUS_OUTPUT",
     "GRAMPUS_SPEC",
     "GRAMPUS_SECRETS",
     mlflow_launch.SECRETS_VARIABLE,
+    "TMUX",
+    "TMUX_PANE",
+    "TMUX_TMPDIR",
 )
+#: A longer `TMPDIR` would leave no room for the name of a socket.
+_MAX_TMPDIR, _MAX_TMUX_FOLDER = 50, 80
 #: This program runs a task with `mlflow` as its child.
 _RELAY = mlflow_launch.__name__.encode()
 
@@ -48,10 +56,33 @@ def read_variables(staged: StagedAttempt, pid: int, term: str) -> list[bytes]:
     if staged.invocation is not None and staged.process and staged.process.spec is not None:
         declared = plan(staged.invocation.spec).task.env
         env |= {name: text for name, text in declared.items() if not is_template(text)}
+    if "PATH" in env:
+        # tmux starts login shells, whose start-up files may put another Python first.
+        restore = f"PATH={shlex.quote(env['PATH'])}:$PATH; unset PROMPT_COMMAND"
+        env.setdefault("PROMPT_COMMAND", f"if shopt -q login_shell; then {restore}; fi")
     if term:
         prompt = staged.stem.partition("/")[2].rpartition(".")[0]
         env |= {"TERM": term, "PS1": f"{prompt}$ ", "HISTFILE": ""}
     return [os.fsencode(f"{n}={text}") for n, text in env.items() if n not in _ONLY_FOR_ATTEMPT]
+
+
+def tmux_folder(staged: StagedAttempt, env: list[bytes]) -> str:
+    """Returns where the attempt's tmux server has its socket. Attempts may share their `/tmp`, so
+    the name is one that other accounts can't guess."""
+    variables = dict(os.fsdecode(each).split("=", 1) for each in env)
+    base = variables.get("TMPDIR", "")
+    if not base.startswith("/") or len(os.fsencode(base)) > _MAX_TMPDIR:
+        base = "/tmp"
+    name = hashlib.sha256(os.fsencode(f"{variables.get(MARK)} {staged.stem}")).hexdigest()
+    return f"{base}/grampus-tmux-{name[:16]}"
+
+
+def tmux_variables(folder: str) -> list[bytes]:
+    """tmux resolves links in `TMUX_TMPDIR`, but takes the socket in `TMUX` as it is."""
+    variables = [f"TMUX_TMPDIR={folder}"]
+    if len(os.fsencode(os.path.realpath(folder))) > _MAX_TMUX_FOLDER:
+        variables.append(f"TMUX={folder}/default,0,0")
+    return [os.fsencode(each) for each in variables]
 
 
 def is_forked_warm(staged: StagedAttempt) -> bool:

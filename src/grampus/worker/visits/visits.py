@@ -3,30 +3,42 @@
 from __future__ import annotations
 
 import asyncio
-import math
 import os
+import shutil
+import socket
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 
 from grampus.domain.access.shares import describe_account, share_of
 from grampus.errors import NotFound, Refused, ServerUnreachable
-from grampus.protocol import CommandState, OpenPort, PortOpened, StartCommand, UseCommand
-from grampus.protocol.visits import MAX_COMMANDS, VisitRequest
+from grampus.protocol import CommandReady, ConnectCommand, OpenPort, PortOpened, StartCommand
+from grampus.protocol.visits import MAX_COMMANDS, TOO_OLD_FOR_COMMANDS, VisitRequest
+from grampus.rpc.address import host_and_port
+from grampus.rpc.dialer import DIRECT, describe
+from grampus.rpc.wire.tickets import TICKET_MARK
 from grampus.system.syscalls import pidfd_open
 from grampus.worker.endpoints.listeners import Listener
 from grampus.worker.endpoints.relay import RelaySupply
+from grampus.worker.link.routes import Routes
+from grampus.worker.server_selection import Address
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.staging.staged_attempts import StagedAttempts
-from grampus.worker.visits.command import WAIT_S, Command
+from grampus.worker.visits.command import Command
 from grampus.worker.visits.enter import Entry
-from grampus.worker.visits.target import find_main_process, is_forked_warm, read_variables
+from grampus.worker.visits.target import (
+    find_main_process,
+    is_forked_warm,
+    read_variables,
+    tmux_folder,
+    tmux_variables,
+)
 
 MAX_PORTS = 64
-#: A command or port ends when no request has named it for this many seconds.
+#: A port closes when no request has named it for this many seconds.
 UNUSED_S = 60.0
-_CHECK_S = 0.1
+_CHECK_S, _RELAY_S, _DIAL_S = 0.1, 2.0, 4.0
 
 
 @dataclass
@@ -38,10 +50,17 @@ class _Port:
 
 class Visits:
     def __init__(
-        self, staged: StagedAttempts, relay: RelaySupply, session: Callable[[], int | None]
+        self,
+        staged: StagedAttempts,
+        relay: RelaySupply,
+        session: Callable[[], int | None],
+        dial: Callable[[ConnectCommand], Awaitable[socket.socket]],
     ) -> None:
+        self._dial = dial
         self._staged, self._relay, self._session = staged, relay, session
         self._commands: dict[str, Command] = {}
+        #: The `TMUX_TMPDIR` of each attempt that has had a command.
+        self._tmux_folders: dict[int, str] = {}
         #: By their secrets.
         self._ports: dict[str, _Port] = {}
         self._added = asyncio.Event()
@@ -54,34 +73,33 @@ class Visits:
                 await self._added.wait()
                 await asyncio.sleep(_CHECK_S)
                 self._check()
-                if not (self._commands or self._ports):
+                if not (self._commands or self._ports or self._tmux_folders):
                     self._added.clear()
         finally:
             for command in self._commands.values():
-                command.stop()
+                command.close()
 
     def _check(self) -> None:
         running, oldest = {each.n for each in self._staged.running()}, self._now() - UNUSED_S
         for id, command in list(self._commands.items()):
             if command.n not in running:
                 command.stop()
-            if command.used_at < oldest and command.release():
-                del self._commands[id]
+            if not (command.pid or command.has_client):
+                self._commands.pop(id).close()
+        for n in self._tmux_folders.keys() - running:
+            shutil.rmtree(self._tmux_folders.pop(n), ignore_errors=True)
         for secret, port in list(self._ports.items()):
             if port.n not in running or port.used_at < oldest or not port.listener.is_known:
                 del self._ports[secret]
                 self._relay.remove(secret)
 
-    async def answer(self, request: VisitRequest) -> CommandState | PortOpened:
-        if isinstance(request, UseCommand):
-            if (command := self._commands.get(request.id)) is None:
-                raise NotFound("the command is gone: its worker restarted or lost contact with you")
-            if not request.close:
-                return await command.use(request)
-            command.used_at = -math.inf
-            command.stop()
-        elif isinstance(request, OpenPort):
+    async def answer(self, request: VisitRequest) -> CommandReady | PortOpened:
+        if isinstance(request, OpenPort):
             return await self._open_port(request)
+        if isinstance(request, ConnectCommand):
+            await self._connect(request)
+        elif not request.key:
+            raise Refused(f"a server {TOO_OLD_FOR_COMMANDS}: upgrade all servers")
         elif request.id not in self._commands:
             try:
                 await self._start(request)
@@ -89,7 +107,17 @@ class Visits:
                 raise Refused("the task's process is just starting or ending: try again") from None
             except OSError as error:
                 raise Refused(f"the worker can't enter the task: {error}") from None
-        return CommandState()
+        return CommandReady()
+
+    async def _connect(self, request: ConnectCommand) -> None:
+        if (command := self._commands.get(request.id)) is None or not command.has_client:
+            raise NotFound("the command is gone: its worker restarted or lost contact with you")
+        try:
+            with await self._dial(request) as sock:
+                command.connect(sock)
+        except OSError as error:
+            why = describe(error) or "no response"
+            raise ServerUnreachable(f"the task's worker can't call this server: {why}") from None
 
     def _find(self, request: StartCommand | OpenPort) -> StagedAttempt:
         staged = self._staged.get(request.n) if request.session == self._session() else None
@@ -107,11 +135,13 @@ class Visits:
             # The process could be the shim's next attempt. If so, the warden's notice arrives now.
             await asyncio.sleep(2 * _CHECK_S)
             env = read_variables(self._find(request), pid, request.term if request.size else "")
+            tmux = self._tmux_folders.setdefault(request.n, tmux_folder(staged, env))
+            env += tmux_variables(tmux)
             entry = Entry(
                 staged.shim, pid, pidfd, request.argv, env, is_forked_warm(staged), staged.walls
             )
             self._check_room(request.account)
-            command = Command(request.n, pidfd, request.size, request.account)
+            command = Command(request, pidfd)
             self._commands[request.id] = command
             self._added.set()
             await command.start(entry)
@@ -119,11 +149,12 @@ class Visits:
             os.close(pidfd)
 
     def count_commands(self) -> Counter[str]:
-        """Returns the number of commands of each account."""
-        return Counter(each.account for each in self._commands.values())
+        """Returns the number of commands of each account, without those that only run on."""
+        return Counter(each.account for each in self._commands.values() if each.has_client)
 
     def _check_room(self, account: str) -> None:
-        total, held = len(self._commands), self.count_commands()[account]
+        counts = self.count_commands()
+        total, held = counts.total(), counts[account]
         if account and held >= (share := share_of(MAX_COMMANDS, total - held)):
             raise Refused(
                 f"this worker has no room for more commands and SSH connections of"
@@ -145,12 +176,31 @@ class Visits:
         port.used_at = self._now()
         self._relay.add_port(request.secret, request.secret, request.port)
         while self._relay.is_missing:
-            if self._now() > port.used_at + WAIT_S:
+            if self._now() > port.used_at + _RELAY_S:
                 raise ServerUnreachable("the worker's relay hasn't started: see the worker's log")
             await asyncio.sleep(_CHECK_S)
         if problem := await self._relay.find_problem():
             raise ServerUnreachable(problem)
         return PortOpened(self._relay.address)
+
+
+async def call_back(
+    routes: Routes | None, given: Sequence[Address], request: ConnectCommand
+) -> socket.socket:
+    """Dials the server that the client waits at. Raises OSError and ServerUnreachable."""
+    server = host_and_port(request.server) if request.server else given[0]
+    try:
+        async with asyncio.timeout(_DIAL_S):
+            if routes is None:
+                call = await DIRECT.prepare(*server, encrypted=False)
+            else:
+                call = await routes.prepare_callback(server)
+            call.preamble += TICKET_MARK + request.ticket
+            return await call.open_socket()
+    except (OSError, ServerUnreachable):
+        if routes is not None:
+            routes.on_failed(server)
+        raise
 
 
 def _find_listener(roots: list[int], port: int) -> Listener:

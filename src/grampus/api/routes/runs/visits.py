@@ -9,41 +9,43 @@ from __future__ import annotations
 
 import asyncio
 import shlex
-from base64 import b64decode, b64encode
+from functools import partial
 from typing import Annotated
 
-from fastapi import Depends, Path
+from fastapi import Depends, Path, Request, Response
 
 from grampus.api.backend import Backend
 from grampus.api.definitions.named_rights import check_named
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.gateway_url import is_starting
+from grampus.api.http.switched_connections import SwitchedConnections
 from grampus.api.notes.owners import Owner, TheOwner
 from grampus.api.problems import responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.recording import record
+from grampus.api.requests.version_support import require_version
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.routes.runs.runs import RunId, TaskName, find_run
 from grampus.api.schemas.runs.visits import (
     CommandAnswer,
-    CommandInputRequest,
-    CommandOutputAnswer,
     CommandRequest,
     PortAnswer,
     PortRequest,
     TerminalSize,
 )
-from grampus.domain.access.caller import NODE_USER
+from grampus.domain.access.caller import NODE_USER, Caller
 from grampus.domain.access.roles import Role
 from grampus.domain.run import FINAL_TASK, AttemptState
 from grampus.domain.service import WORKBENCH
 from grampus.domain.workbench import is_interpreter
-from grampus.errors import Forbidden, NotFound, Refused, UsageError
+from grampus.errors import Forbidden, GrampusError, NotFound, Refused
 from grampus.ledger.access.scopes import read_scope
+from grampus.ledger.apply_versions import COMMAND_STREAM_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import AttemptView, TaskView
 from grampus.ledger.services.queries.interpreters import read_interpreter
-from grampus.protocol import CommandState, StartCommand, UseCommand
+from grampus.protocol import StartCommand
+from grampus.protocol.visits import TOO_OLD_FOR_COMMANDS
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
 _PROBLEMS = responses("not-found", "ambiguous-id", "conflict")
@@ -144,7 +146,7 @@ def _name_at_worker(rights: Rights, run: str, id: str) -> str:
     operation_id="startCommand",
     summary="Start a command in a running task",
     description="For the author of the run's version, and for admins. The run of a kernel is only"
-    " for its owner. The command ends with the attempt, or a minute after the last `useCommand`.",
+    " for its owner. The command begins once you connect to it, which has to be within a minute.",
     responses=_PROBLEMS,
 )
 async def start_command(
@@ -156,26 +158,34 @@ async def start_command(
     body: Annotated[CommandRequest, json_body()],
 ) -> CommandAnswer:
     await _admit_command(owner, rights, run)
+    if not body.key:
+        raise Refused(
+            f"this client {TOO_OLD_FOR_COMMANDS}: install the release of the servers here"
+        )
+    await require_version(backend, COMMAND_STREAM_VERSION, "entering a task")
     attempt = await _find_attempt(backend, run, task)
     await record(backend, f"{run}/{task}: {shlex.join(body.command) or 'shell'}"[:200])
     id = f"{attempt.session}-{backend.entropy(16).hex()}"
     name, size = _name_at_worker(rights, run, id), _size(body.terminal)
-    account = rights.caller.account
+    account, key = rights.caller.account, bytes.fromhex(body.key)
     await backend.visit(
-        StartCommand(attempt.session, attempt.n, name, body.command, size, body.term, account)
+        StartCommand(attempt.session, attempt.n, name, body.command, size, body.term, account, key)
     )
     return CommandAnswer(id=id)
 
 
-@router.post(
+@router.get(
     "/runs/{id}/commands/{command}",
-    operation_id="useCommand",
-    summary="Send input to a command, or wait for its output",
-    description="A request waits for up to two seconds, so a piece can be empty. You can repeat a"
-    " request, at any server.",
+    operation_id="connectCommand",
+    summary="Connect to the input and output of a command",
+    description="For `grampus run exec`. After the handshake of a WebSocket, the connection carries"
+    " the command's encrypted stream. If it breaks, the stream can continue at any server.",
+    status_code=101,
+    response_class=Response,
     responses=_PROBLEMS,
 )
-async def use_command(
+async def connect_command(
+    request: Request,
     backend: TheBackend,
     rights: TheRights,
     owner: TheOwner,
@@ -183,21 +193,21 @@ async def use_command(
     command: Annotated[
         str, Path(pattern="^[0-9]{1,18}-[0-9a-f]{32}$", description="ID of the command.")
     ],
-    body: Annotated[CommandInputRequest, json_body()],
-) -> CommandOutputAnswer:
+) -> None:
     await _admit_command(owner, rights, run)
+    switched: SwitchedConnections = request.app.state.switched
+    switched.check(request.scope)
+    session, name = int(command.partition("-")[0]), _name_at_worker(rights, run, command)
+    sock = await backend.connect_command(session, name)
+    switched.switch(request.scope, sock, partial(_is_unchanged, request, rights.caller))
+
+
+async def _is_unchanged(request: Request, caller: Caller) -> bool:
+    """After any change of rights, the client has to connect again, and is checked anew."""
     try:
-        stdin = b64decode(body.stdin, validate=True)
-    except ValueError:
-        raise UsageError("stdin must be Base64") from None
-    request = UseCommand(
-        int(command.partition("-")[0]), _name_at_worker(rights, run, command), body.offset, stdin,
-        body.eof, _size(body.terminal), body.piece, body.close,
-    )  # fmt: skip
-    state = await backend.visit(request)
-    assert isinstance(state, CommandState)
-    stdout, stderr = b64encode(state.stdout).decode(), b64encode(state.stderr).decode()
-    return CommandOutputAnswer(taken=state.taken, stdout=stdout, stderr=stderr, exit=state.exit)
+        return bool(await request.app.state.authenticator.authenticate(request.scope) == caller)
+    except GrampusError:
+        return False
 
 
 @router.post(

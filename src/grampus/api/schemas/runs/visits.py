@@ -20,28 +20,13 @@ class CommandRequest(Request):
     )
     terminal: TerminalSize | None = Field(None, description="Without it, the command gets pipes.")
     term: str = Field("xterm", pattern=r"^[\w.+-]{1,64}$", description="The terminal's `TERM`.")
+    key: str = Field(
+        "", pattern=r"^([0-9a-f]{64})?$", description="A new random key for its stream, in hex."
+    )
 
 
 class CommandAnswer(Answer):
     id: str
-
-
-class CommandInputRequest(Request):
-    stdin: str = Field("", description="Input, as Base64.")
-    offset: int = Field(0, ge=0, lt=2**53, description="Its position in the whole input.")
-    eof: bool = Field(False, description="Whether the input ends after it.")
-    terminal: TerminalSize | None = Field(None, description="The terminal's new size.")
-    piece: int = Field(
-        0, ge=0, lt=2**53, description="Which piece of output to wait for, from 1 on. 0 for none."
-    )
-    close: bool = Field(False, description="Kill the command and discard its output.")
-
-
-class CommandOutputAnswer(Answer):
-    taken: int = Field(description="Bytes of input taken so far. Send the rest again.")
-    stdout: str = Field(description="As Base64.")
-    stderr: str = Field(description="As Base64.")
-    exit: int | None = Field(description="The exit code, in the last piece.")
 
 
 class PortRequest(Request):

@@ -13,7 +13,7 @@ from grampus.cli.console.service_links import PrintOnly, open_by_server
 from grampus.cli.options import Connect, RunArgument, find_own_run
 from grampus.cli.output import note
 from grampus.cli.task_names import task_name
-from grampus.errors import Forbidden, NotFound, Refused, UsageError
+from grampus.errors import Forbidden, NotFound, Refused, ServerUnreachable, UsageError
 
 Task = Annotated[
     str | None,
@@ -53,22 +53,38 @@ def exec_(
     from grampus.cli.run.visits.remote_command import RemoteCommand
     from grampus.system.portable import IS_WINDOWS
 
-    login = b""
     if ssh is not None:
-        from grampus.cli.run.visits.ssh import read_login, split_host
-        from grampus.protocol.visits import SSH_COMMAND
-
-        login, command, tty = read_login(ssh, run), [SSH_COMMAND], False
-        run, task = split_host(run)
-        connect.flags["state"] = str(ssh.parent)  # It has the logins, and knows the last run.
+        raise typer.Exit(_carry_ssh(connect, ssh, run))
     if tty is None:
         tty = not IS_WINDOWS and all(map(os.isatty, (0, 1, 2)))
     elif tty and (IS_WINDOWS or not os.isatty(0)):
         raise UsageError("--tty needs a terminal as input, on Linux or macOS")
-    id, task = _choose_task_or_kernel(connect, run, task, ssh is not None)
+    id, task = _choose_task_or_kernel(connect, run, task)
     with closing(connect.transport()) as transport:
-        code = RemoteCommand(transport, id, tty).run(task, command or [], login)
+        code = RemoteCommand(transport, id, tty).run(task, command or [])
     raise typer.Exit(code)
+
+
+def _carry_ssh(connect: Connect, folder: Path, destination: str) -> int:
+    from grampus.cli.run.visits.remote_command import RemoteCommand
+    from grampus.cli.run.visits.ssh import ServerMemory, read_login, split_host, widen_pipes
+    from grampus.protocol.visits import SSH_COMMAND
+
+    login, memory = read_login(folder, destination), ServerMemory(folder)
+    connect.flags["state"] = str(folder.parent)  # It has the logins, and knows the last run.
+    connect.on_transport = memory.recall
+    try:
+        id, task = _choose_task_or_kernel(connect, *split_host(destination), True)
+    except ServerUnreachable as error:
+        advice = "if the servers have moved, run `grampus run ssh-setup` again"
+        raise ServerUnreachable(f"{error}\n{advice}") from None
+    memory.save()
+    widen_pipes()
+    try:
+        with closing(connect.transport()) as transport:
+            return RemoteCommand(transport, id, False).run(task, [SSH_COMMAND], login)
+    finally:
+        memory.save()
 
 
 def ssh_setup(

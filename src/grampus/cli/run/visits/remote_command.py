@@ -1,29 +1,40 @@
-"""Connects this process's input, output and terminal to a command in a running task."""
+"""Connects this process's input, output and terminal to a command in a running task.
+
+Input and output have a thread each, so that the stream lives on while a pager holds them up.
+"""
 
 from __future__ import annotations
 
 import errno
 import os
-import select
 import signal
-import sys
+import socket
 import threading
 import time
-from base64 import b64decode, b64encode
+from base64 import b64encode
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager, nullcontext, suppress
+from contextlib import contextmanager, nullcontext, suppress
+from queue import Queue
 from typing import Any
 
-from grampus.errors import GrampusError, NotLeader, ServerUnreachable
+from grampus.errors import NoQuorum, NotLeader, Overloaded, ServerUnreachable
 from grampus.http_client.transport import Transport
+from grampus.rpc.wire.command_stream import (
+    FRAME_BYTES,
+    KEY_BYTES,
+    TERMINAL_SIZE,
+    CommandStream,
+    Kind,
+)
 from grampus.sdk.http.documents import Documents
 from grampus.sdk.http.naming import segment
-from grampus.system.portable import IS_WINDOWS
 
 #: How long requests are repeated, as during an election, in seconds.
 PATIENCE_S = 30.0
-_KEEP_ALIVE_S, _RESIZE_S = 15.0, 0.2
-_BLOCK_BYTES, _LARGE_BYTES, _MORE_S = 1 << 19, 1 << 12, 0.005
+#: After so many seconds without a byte, the stream moves to another server.
+SILENCE_S = 6.0
+_CONNECT_S, _HANG_UP_S, _RETRY_S = 15.0, 2.0, 0.5
+_PASSING = ServerUnreachable, NotLeader, NoQuorum, Overloaded
 
 
 def post_patiently(transport: Transport, path: str, body: dict[str, Any]) -> dict[str, Any]:
@@ -34,98 +45,147 @@ def post_patiently(transport: Transport, path: str, body: dict[str, Any]) -> dic
         except (ServerUnreachable, NotLeader):
             if time.monotonic() > until:
                 raise
-            time.sleep(0.5)
+            time.sleep(_RETRY_S)
 
 
 class RemoteCommand:
     def __init__(self, transport: Transport, run: str, has_terminal: bool) -> None:
         self._transport, self._run, self._has_terminal = transport, run, has_terminal
-        self._path, self._first_input = "", b""
-        #: What has ended one of the threads.
-        self._error: Exception | None = None
+        self._key = os.urandom(KEY_BYTES)
+        self._stream = CommandStream(self._key, is_client=True)
+        self._input: Queue[bytes] = Queue(2)
+        self._output: Queue[tuple[int, bytes]] = Queue()
+        #: The threads wake the stream's loop through this pair.
+        self._bell, self._ringer = socket.socketpair()
+        self._ringer.setblocking(False)
+        #: The exit code, or what has ended one of the threads.
+        self._outcome: int | Exception | None = None
+        self._answered_at = time.monotonic()
 
     def run(self, task: str, command: list[str], first_input: bytes = b"") -> int:
-        """Returns the exit code. The command is killed if this ends in any other way."""
-        self._sent_size, self._first_input = self._size(), first_input
-        body: dict[str, Any] = {"command": command, "terminal": self._sent_size}
-        if self._has_terminal:
+        """Returns the exit code. The command is hung up on if this ends in any other way."""
+        with self._bell, self._ringer:
+            self._sent_size = self._size()
+            self._path = self._start(task, command)
+            for name in {"SIGINT", "SIGTERM", "SIGHUP"} & signal.Signals.__members__.keys():
+                if signal.getsignal(signal.Signals[name]) is not signal.SIG_IGN:
+                    signal.signal(signal.Signals[name], lambda number, _: self._end(128 + number))
+            if first_input:
+                self._input.put(first_input)
+            try:
+                with _raw_terminal() if self._has_terminal else nullcontext():
+                    for work in (self._read_input, self._print_output):
+                        threading.Thread(target=self._guard, args=(work,), daemon=True).start()
+                    while self._outcome is None:
+                        if self._stream.is_connected:
+                            self._step()
+                        else:
+                            self._connect()
+            finally:
+                self._hang_up()
+        if isinstance(self._outcome, Exception):
+            raise self._outcome
+        return self._outcome
+
+    def _start(self, task: str, command: list[str]) -> str:
+        """Returns the path of the command's stream."""
+        body: dict[str, Any] = {"command": command, "key": self._key.hex()}
+        if size := self._sent_size:
+            body["terminal"] = {"rows": size[0], "columns": size[1]}
             body["term"] = os.environ.get("TERM") or "xterm"
         path = f"/runs/{self._run}/tasks/{segment(task)}/commands"
         id = Documents(self._transport).post(path, dict[str, Any], body, idempotent=False)["id"]
-        self._path = f"/runs/{self._run}/commands/{id}"
-        for name in {"SIGTERM", "SIGHUP"} & signal.Signals.__members__.keys():
-            if signal.getsignal(signal.Signals[name]) is not signal.SIG_IGN:
-                signal.signal(signal.Signals[name], lambda number, _: sys.exit(128 + number))
+        self._answered_at = time.monotonic()
+        return f"/api/v1/runs/{self._run}/commands/{id}"
+
+    def _step(self) -> None:
+        stream = self._stream
+        if (size := self._size()) != self._sent_size and size and stream.has_room:
+            stream.send(Kind.SIZE, TERMINAL_SIZE.pack(*size))
+            self._sent_size = size
+        while stream.has_room and not self._input.empty():
+            stream.send(Kind.STDIN, self._input.get())
+        if stream.wait([self._bell.fileno()]):
+            self._bell.recv(4096)
+        while stream.inbox:
+            self._output.put(stream.inbox.popleft())
+        if stream.is_answered:
+            self._answered_at = time.monotonic()
+        if stream.silence > SILENCE_S:
+            stream.detach()
+        if stream.is_connected:
+            self._transport.refresh_servers()
+        else:
+            self._transport.demote_first()
+            time.sleep(_RETRY_S)
+
+    def _connect(self) -> None:
+        if time.monotonic() > self._answered_at + 2 * PATIENCE_S:
+            raise ServerUnreachable("the connection to the command keeps breaking")
+        headers = {
+            "Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13",
+            "Sec-WebSocket-Key": b64encode(os.urandom(16)).decode(),
+        }  # fmt: skip
         try:
-            with _raw_terminal() if self._has_terminal else nullcontext():
-                for work in (self._send_input, self._send_sizes):
-                    threading.Thread(target=self._guard, args=(work,), daemon=True).start()
-                return self._print_output()
-        finally:
-            with suppress(GrampusError), closing(self._transport.with_timeout(2)) as brief:
-                Documents(brief).post(self._path, dict[str, Any], {"close": True})
+            with self._transport.stream(self._path, headers=headers, read_timeout=_CONNECT_S) as up:
+                self._stream.attach(up.take_socket())
+        except _PASSING:
+            if time.monotonic() > self._answered_at + PATIENCE_S:
+                raise
+            self._transport.demote_first()
+            time.sleep(_RETRY_S)
 
-    def _post(self, body: dict[str, Any]) -> dict[str, Any]:
-        return post_patiently(self._transport, self._path, body)
+    def _hang_up(self) -> None:
+        """Waits for the other end to close, because closing first could discard the frame."""
+        self._stream.hang_up()
+        until = time.monotonic() + _HANG_UP_S
+        while self._stream.is_connected and time.monotonic() < until:
+            self._stream.wait()
+        self._stream.detach()
 
-    def _print_output(self) -> int:
-        piece = 0
-        while self._error is None:
-            piece += 1
-            answer = self._post({"piece": piece})
-            for name, stream in (("stdout", sys.stdout), ("stderr", sys.stderr)):
-                stream.buffer.write(b64decode(answer[name]))
-                stream.buffer.flush()
-            if answer["exit"] is not None:
-                return int(answer["exit"])
-        raise self._error
+    def _size(self) -> tuple[int, int] | None:
+        if not self._has_terminal:
+            return None
+        size = os.get_terminal_size(0)
+        return size.lines or 24, size.columns or 80
+
+    def _end(self, outcome: int | Exception) -> None:
+        self._outcome = outcome
+        self._wake()
+
+    def _wake(self) -> None:
+        with suppress(OSError):
+            self._ringer.send(b"x")
 
     def _guard(self, work: Callable[[], None]) -> None:
         try:
             work()
         except Exception as error:
-            self._error = error
+            self._end(error)
 
-    def _send_input(self) -> None:
-        offset, data = 0, self._first_input
-        while data := data or _read_input():
-            while data:
-                body = {"offset": offset, "stdin": b64encode(data).decode()}
-                taken = self._post(body)["taken"]
-                data, offset = data[taken - offset :], taken
-        self._post({"offset": offset, "eof": True})
+    def _read_input(self) -> None:
+        data = None
+        while data != b"":
+            try:
+                data = os.read(0, FRAME_BYTES)
+            except OSError as error:
+                if error.errno != errno.EBADF:
+                    raise
+                data = b""  # `nohup` leaves no input to read.
+            self._input.put(data)
+            self._wake()
 
-    def _send_sizes(self) -> None:
-        """Also keeps the command alive while a pager holds up its output."""
-        sent_at = time.monotonic()
-        while True:
-            time.sleep(_RESIZE_S)
-            size = self._size()
-            if size != self._sent_size or time.monotonic() > sent_at + _KEEP_ALIVE_S:
-                self._post({"terminal": size})
-                self._sent_size, sent_at = size, time.monotonic()
-
-    def _size(self) -> dict[str, int] | None:
-        if not self._has_terminal:
-            return None
-        size = os.get_terminal_size(0)
-        return {"rows": size.lines or 24, "columns": size.columns or 80}
-
-
-def _read_input() -> bytes:
-    """A pipe holds only a part of a block, and each request costs the leader time. So after a large
-    read, this waits briefly for more."""
-    try:
-        data = more = os.read(0, _BLOCK_BYTES)
-        while not IS_WINDOWS and len(more) >= _LARGE_BYTES and len(data) < _BLOCK_BYTES:
-            if not select.select([0], [], [], _MORE_S)[0]:
-                break
-            data += (more := os.read(0, _BLOCK_BYTES - len(data)))
-        return data
-    except OSError as error:
-        if error.errno == errno.EBADF:
-            return b""  # `nohup` leaves no input to read.
-        raise
+    def _print_output(self) -> None:
+        kind, data = self._output.get()
+        while kind != Kind.EXIT:
+            rest = memoryview(data)
+            while rest:
+                rest = rest[os.write(1 if kind == Kind.STDOUT else 2, rest) :]
+            self._stream.confirm(len(data))
+            if self._stream.owes_confirmation:
+                self._wake()
+            kind, data = self._output.get()
+        self._end(data[0])
 
 
 @contextmanager

@@ -12,6 +12,7 @@ import re
 import shlex
 import subprocess
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -25,10 +26,11 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from grampus.errors import UsageError
+from grampus.http_client.transport import Transport
 from grampus.protocol.visits import SshLogin
 from grampus.system.portable import IS_WINDOWS
 
-_SUFFIX = ".grampus"
+_SUFFIX, _SERVERS = ".grampus", "servers"
 _CONFIG = """\
 # Written by `grampus run ssh-setup`, which replaces this file.
 Host *{suffix}
@@ -62,6 +64,7 @@ def set_up(folder: Path, ssh_config: Path, options: list[str]) -> bool:
         for name in ("user_key", "host_key"):
             if not (folder / name).exists():
                 _replace(folder / name, _new_key())
+        (folder / _SERVERS).unlink(missing_ok=True)
         _replace(folder / "known_hosts", f"grampus {_public_key(folder / 'host_key')}\n".encode())
         quote = '"' if IS_WINDOWS else "'"  # A shell would expand a host's name in double quotes.
         text = _CONFIG.format(suffix=_SUFFIX, proxy=proxy, folder=path, quote=quote)
@@ -83,6 +86,44 @@ def read_login(folder: Path, destination: str) -> bytes:
     except (OSError, ValueError) as error:
         raise UsageError(f"can't read your keys ({error}): run `grampus run ssh-setup`") from None
     return msgspec.json.encode(SshLogin(user, host, *keys)) + b"\n"
+
+
+class ServerMemory:
+    """Keeps the servers that the cluster has named for the next connection. So `ssh` still finds
+    the cluster after all servers in its configuration were replaced."""
+
+    def __init__(self, folder: Path) -> None:
+        self._file = folder / _SERVERS
+        #: The latest transport, and the URL that it has begun with.
+        self._latest: tuple[Transport, str] | None = None
+
+    def recall(self, transport: Transport) -> None:
+        given, known = transport.address, transport.known
+        self._latest = transport, given.url
+        with suppress(OSError, ValueError):
+            url, named = self._file.read_text().split()
+            if url == given.url and known is not None:
+                known.on_named(named, given)
+                for each in reversed(transport.all_addresses()):
+                    if each in known.addresses:
+                        transport.prefer(each)
+
+    def save(self) -> None:
+        if self._latest is None or (known := self._latest[0].known) is None:
+            return
+        if named := ",".join(each.url.partition("://")[2] for each in known.addresses):
+            with suppress(OSError):
+                _replace(self._file, f"{self._latest[1]} {named}\n".encode())
+
+
+def widen_pipes() -> None:
+    """With more room in the pipes to `ssh`, a copy takes fewer and larger frames."""
+    if sys.platform == "linux":
+        import fcntl
+
+        with suppress(OSError):
+            for fd in 0, 1:
+                fcntl.fcntl(fd, fcntl.F_SETPIPE_SZ, 1 << 20)
 
 
 def split_host(destination: str) -> tuple[str, str | None]:

@@ -61,11 +61,21 @@ def memory_below(shim: int) -> int:
 
 def _read_rss(shim: int | None = None) -> tuple[dict[int, int], int]:
     sizes, mapped = {}, 0
-    for pid in descendants(shim or os.getpid()):
+    for pid in descendants(shim) if shim else _own_processes():
         status = read(f"/proc/{pid}/status")
         sizes[pid] = _size(status, "RssAnon") + _size(status, "RssShmem")
         mapped = max(mapped, _size(status, "RssFile"))
     return sizes, mapped
+
+
+def _own_processes() -> list[int]:
+    """The init of a PID namespace also sees what visitors have started. That is below processes
+    whose parents are outside, like its own."""
+    if os.getpid() != 1:
+        return descendants(os.getpid())
+    pids = filter(str.isdigit, os.listdir("/proc"))
+    roots = [int(pid) for pid in pids if "\nPPid:\t0\n" in read(f"/proc/{pid}/status")]
+    return [pid for root in roots for pid in descendants(root)]
 
 
 def _sum_pss(sizes: dict[int, int]) -> int:
