@@ -608,29 +608,11 @@ export interface components {
         CommandAnswer: {
             id: string;
         };
-        CommandInputRequest: {
-            /** @default false */
-            close: boolean;
-            /** @default false */
-            eof: boolean;
-            /** @default 0 */
-            offset: number;
-            /** @default 0 */
-            piece: number;
-            /** @default  */
-            stdin: string;
-            /** @default null */
-            terminal: components["schemas"]["TerminalSize"] | null;
-        };
-        CommandOutputAnswer: {
-            exit: number | null;
-            stderr: string;
-            stdout: string;
-            taken: number;
-        };
         CommandRequest: {
             /** @default [] */
             command: string[];
+            /** @default  */
+            key: string;
             /** @default xterm */
             term: string;
             /** @default null */

@@ -221,11 +221,18 @@ def test_without_cgroups_it_counts_too_and_outlasts_the_workers_process(tmp_path
     prefix = ["env", "GRAMPUS_CGROUP=none"]
     with two_teams(tmp_path, "a", prefix=prefix) as cluster:
         check_shared_memory(cluster)
-        start_work_that_stays(anna := cluster.anna)
+        anna = cluster.anna
+        anna.start(
+            cluster,
+            "ml_kept",
+            FLOW.replace("resources: {gpu: 1}", "lease: keep").replace(
+                "$CUDA_VISIBLE_DEVICES", "-"
+            ),
+        )
+        start_work_that_stays(anna)
         with anna.shell() as (_, expect):
             expect("tty", "/dev/pts/")
-            cluster.workers["w"].process.kill()
-            cluster.workers["w"].process.wait()
+            cluster.workers["w"].kill()
             cluster.worker("w", "--gpus", "all", "--slots", "6", prefix=prefix)
             expect("echo $((6*7))x", "42x")
         check_work_that_stays(anna)
