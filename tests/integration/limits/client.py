@@ -56,6 +56,7 @@ class Client:
         query=(),
         is_refused=False,
         request_key="",
+        switches=False,
         **values,
     ):
         """A stream without an end is closed after `pieces`."""
@@ -73,6 +74,7 @@ class Client:
             "content-type": "application/json",
             "content-length": str(len(data)),
             **({"idempotency-key": request_key} if request_key else {}),
+            **({"upgrade": "websocket"} if switches else {}),
         }
         scope = {
             "type": "http", "http_version": "1.1", "scheme": "http", "root_path": "",
@@ -86,7 +88,7 @@ class Client:
         with self._meter.measuring() if self._meter else nullcontext() as cost:
             await asyncio.create_task(self.node.app(scope, exchange.receive, exchange.send))
         content = b"".join(exchange.received)
-        assert exchange.status // 100 == (4 if is_refused else 2), (
+        assert exchange.status // 100 == (4 if is_refused else 1 if switches else 2), (
             operation,
             exchange.status,
             _unpack(content)[:600],

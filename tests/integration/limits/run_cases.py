@@ -66,7 +66,9 @@ async def live_runs(api):
     await api.check("listQuotas", usage=True)
     await api.check("getDemand", group="default")
     await api.check("explainRun", id=id)
-    await api.call("startCommand", {"command": ["x"] * 4096, "key": "ab" * 32}, id=id, task="t0")
+    body = {"command": ["x"] * 4096, "key": "ab" * 32}
+    command = await api.call("startCommand", body, id=id, task="t0")
+    await api.check("connectCommand", id=id, command=command["id"], switches=True)
     await api.check("openPort", {"port": 22998}, id=id, task="t0")
     await api.call("declareLost", id=id, task="t0")
     await api.call("pauseRun", id=id)

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import socket
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -26,6 +27,10 @@ async def visit(request):
     return PortOpened("") if isinstance(request, OpenPort) else CommandReady()
 
 
+async def connect_command(session, id):
+    return socket.socket()
+
+
 async def read_log(asked):
     await asyncio.sleep(0)
     log = b"" if asked.stream != "stdout" else LOG if asked.task == "t0" else LOG[:47]
@@ -41,6 +46,7 @@ def with_stand_ins(backend):
         backend,
         entropy=os.urandom,
         visit=visit,
+        connect_command=connect_command,
         read_log=read_log,
         gateway=lambda: GatewayStatus(port=8471),
         ask_service=returning(ServiceReply(200, b"x" * 2**20)),
