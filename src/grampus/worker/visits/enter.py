@@ -180,12 +180,13 @@ def _keep(entry: Entry, cgroups: list[Path], status: int) -> int:
     os.closerange(0, 3)
     has_ended = threading.Event()
     threading.Thread(target=_hang_up, args=(status, command, has_ended), daemon=True).start()
-    with suppress(ChildProcessError):
-        while True:
-            pid, result = os.wait()
-            if pid == command and not has_ended.is_set():
-                has_ended.set()
-                _report(status, _exit_code(result))
+    while (ended := os.wait())[0] != command:
+        continue
+    has_ended.set()
+    _report(status, _exit_code(ended[1]))
+    with suppress(ChildProcessError):  # Nothing is left.
+        while os.wait():
+            continue
     return 0
 
 
