@@ -88,7 +88,7 @@ class Client:
         with self._meter.measuring() if self._meter else nullcontext() as cost:
             await asyncio.create_task(self.node.app(scope, exchange.receive, exchange.send))
         content = b"".join(exchange.received)
-        assert exchange.status // 100 == (4 if is_refused else 1 if switches else 2), (
+        assert exchange.status // 100 == (4 if is_refused else 2), (
             operation,
             exchange.status,
             _unpack(content)[:600],
