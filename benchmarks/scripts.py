@@ -106,7 +106,7 @@ def write_project(pipeline: Pipeline, variant: Variant, folder: Path, *, shares:
     project = folder / "project"
     project.mkdir()
     (project / "grampus.yaml").write_text("project: bench\nformat: 3\nworkflows: [.]\n")
-    options = "reuse='run'" if shares else ""
+    options = "reuse='run'" if shares else "reuse=False"
     (project / "pipeline.py").write_text(
         f"from grampus import task, workflow\n{pipeline.top}\n"
         + pipeline.functions(f"@task({variant.task_options})", variant.before)

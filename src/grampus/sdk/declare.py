@@ -383,7 +383,7 @@ def task(
     `grace`: the time between SIGTERM and SIGKILL on cancellation or timeout. Default: "10s".
     `reuse`: "run" lets the steps of one run share a process, so that they import their libraries
         once. True also shares it between runs. Either way, attempts share module globals. False
-        gives each attempt its own process. Default: that of the workflow or project, or False.
+        gives each attempt its own process. Default: that of the workflow or project, or "run".
     `resources`: what the task needs, such as {"cpu": 8, "memory": "16G", "gpu": 1}. `cpu` and
         `memory` are also limits, unless `enforce` is False. A task that runs out of memory restarts
         with twice as much, up to `max_memory`. `gpu` is a count, or a fraction such as 0.25.

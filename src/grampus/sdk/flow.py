@@ -555,8 +555,8 @@ def workflow(
     `requires`: Python packages such as ["duckdb==1.4"], or a requirements file. They apply to every
         task that doesn't set its own `requires` or `python`.
     `reuse`: "run" lets the Python steps of a run share a process, so that they import their
-        libraries once. It applies to every task that doesn't set its own `reuse`. Default: that of
-        the project, or False.
+        libraries once. False gives each its own. It applies to every task that doesn't set its own
+        `reuse`. Default: that of the project, or "run".
     `tags`: labels for filtering lists and routing alerts, such as ["finance", "daily"].
     `owners`: the people or teams responsible for the workflow. Alerts name them, and you can filter
         and route by owner as you do by tag. Being an owner grants no permissions.

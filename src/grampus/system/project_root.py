@@ -51,11 +51,6 @@ def project_of(folder: Path) -> Path | None:
     return None if _is_job.get() else find_root(Path(os.path.abspath(folder)))
 
 
-def reuses_processes(folder: Path) -> bool:
-    """Returns True if the project around `folder` has `reuse: run`."""
-    return project_field(folder, "reuse") == "run"
-
-
 def project_field(folder: Path, field: str) -> object:
     """Returns a field of the project around `folder`, unchecked and with text for scalars."""
     try:

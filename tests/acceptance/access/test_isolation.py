@@ -73,7 +73,7 @@ def plain(data):
 def reused(_):
     return reached()
 
-@workflow(include=["markers.json"])
+@workflow(reuse=False, include=["markers.json"])
 def etl_python():
     reused(plain(large()))
 """
@@ -278,7 +278,7 @@ def test_steps_that_share_a_process(teams):
     teams.client.secrets.put("etl_steps_key", "the-key-of-etl", workflows="*")
     options = '@task(env={"KEY": "{{ secrets.etl_steps_key | file }}"}, resources={"memory": "1G"})'
     source = KINDS.replace("(reuse=True)", "").replace("@task", options)
-    source = source.replace("@workflow(", '@workflow(reuse="run", ')
+    source = source.replace("reuse=False, ", "")
     source = source.replace('"kinds" in', 'open(os.environ["KEY"]).read()[-3:], "-c" in')
 
     def has_shared_a_fork():

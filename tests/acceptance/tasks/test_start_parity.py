@@ -165,7 +165,13 @@ def write_project(folder, case):
     if options.get("reuse") == "run":  # The last step wouldn't start a shared process.
         tasks["last"] = {"python": "probe:plain", "reuse": "run", "after": ["probe"]}
     params = {"target": "prod", "zone": "JST-9", "off": 0}
-    flow = {"workflow": "parity", "params": params, "include": ["**/*.txt"], "tasks": tasks}
+    flow = {
+        "workflow": "parity",
+        "reuse": False,
+        "params": params,
+        "include": ["**/*.txt"],
+        "tasks": tasks,
+    }
     (folder / "flow.yaml").write_text(json.dumps(flow))
     return folder / "flow.yaml"
 

@@ -86,7 +86,12 @@ class Installed:
 
     def start_waiting(self, client, name):
         """Returns the ID of a run whose task waits for `finish`."""
-        flow = {"workflow": name, "include": ["probe.py"], "tasks": {"it": self.declare(name)}}
+        flow = {
+            "workflow": name,
+            "reuse": False,
+            "include": ["probe.py"],
+            "tasks": {"it": self.declare(name)},
+        }
         client.apply(self.ground.write(f"{name}.yaml", json.dumps(flow)))
         waits = self.ground.tmp / f"{name}.waits"
 

@@ -45,7 +45,7 @@ def pool(method: str) -> list:
     command = Path("/proc/self/cmdline").read_text()
     return [found, "grampus.worker.warm_pool.forkserver_main" in command]
 
-@workflow(on_failure="continue")
+@workflow(on_failure="continue", reuse=False)
 def pools():
     for method in ("spawn", "forkserver", "fork"):
         # Tasks with the same `env` would be forks from the second one on.

@@ -41,7 +41,7 @@ def hold(place: str, go: str, name: str) -> str:
     note(place, "end")
     return name * 3
 
-@workflow
+@workflow(reuse=False)
 def MODULE(place: str, go: str):
     for name in ("a", "b"):
         hold.options(name=name)(place, go, name)
@@ -232,7 +232,7 @@ def element(number: int, go: str):
     assert not os.path.exists("left")
     return [ME, context().task]
 
-@workflow
+@workflow(reuse=False)
 def shared(go: str):
     element.map(list(range(60)), go)
 """

@@ -43,7 +43,7 @@ def probe(out: str):
     is_fork = "grampus.worker.warm_pool.libraries" in sys.modules
     return {"fork": is_fork, "draw": DRAW, "same": [len(OPEN), Path("beside").exists(), sys.argv]}
 
-@workflow
+@workflow(reuse=False)
 def flow(out: str):
     probe(out)
 """
@@ -90,7 +90,7 @@ def add():
 def read():
     return [gzip.decompress(Path("rows", name).read_bytes()).decode() for name in FOUND]
 
-@workflow
+@workflow(reuse=False)
 def flow():
     add()
     read()
@@ -125,7 +125,7 @@ time.sleep(0.3)
 def load():
     time.sleep(0.3)
 
-@workflow
+@workflow(reuse=False)
 def slow():
     load()
 """
@@ -165,15 +165,15 @@ def load(when):
         os.abort()
     return Unwritable() if when == "result" else None
 
-@workflow
+@workflow(reuse=False)
 def single(when: str):
     load(when)
 
-@workflow
+@workflow(reuse=False)
 def mapped():
     load.map(["result"])
 
-@workflow(dynamic=True)
+@workflow(dynamic=True, reuse=False)
 def called():
     load("exit")
 """

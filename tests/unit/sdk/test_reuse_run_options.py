@@ -6,7 +6,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from grampus.cli.project.template import project_files
 from grampus.cli.run.processes import print_processes
 from grampus.domain.process_use import MAX_EARLIER, process_use, summarize
 from grampus.domain.worker_task import needed_definitions
@@ -42,7 +41,7 @@ def as_yaml(value):
 
 @pytest.mark.parametrize("form", ["graph", "dynamic", "yaml"])
 def test_the_narrowest_setting_wins_and_only_python_steps_get_it(tmp_path, form):
-    for project, workflow, own in product([None, "run"], *[[None, False, "run"]] * 2):
+    for project, workflow, own in product([None, False, "run"], repeat=3):
         (folder := tmp_path / f"{project}{workflow}{own}").mkdir()
         (folder / "grampus.yaml").write_text(
             f"project: p\nformat: 3\nworkflows: [.]\nreuse: {as_yaml(project)}\n"
@@ -55,10 +54,17 @@ def test_the_narrowest_setting_wins_and_only_python_steps_get_it(tmp_path, form)
             more = "shell('ls')" if form == "graph" else ""
             text = PYTHON.format(own=own, workflow=workflow, dynamic=not more, more=more)
             found = loaded(folder, text)
-        expected = next(each for each in (own, workflow, project, False) if each is not None)
+        expected = next(each for each in (own, workflow, project, "run") if each is not None)
         for task in found.tasks:
             assert task.reuse == (expected if task.name == "step" else False), folder.name
             assert (needed_definitions(task) == 13) == bool(task.reuse)
+
+
+def test_a_file_outside_a_project_shares_too(tmp_path):
+    text = PYTHON.format(own=None, workflow=None, dynamic=False, more="")
+    assert loaded(tmp_path, text).tasks[0].reuse == "run"
+    text = "workflow: w\ntasks: {a: {python: 'os:getpid'}}"
+    assert loaded(tmp_path, text, "flow.yaml").tasks[0].reuse == "run"
 
 
 @pytest.mark.parametrize(
@@ -82,14 +88,8 @@ def test_other_values_are_refused_for_workflows_and_projects(tmp_path, value):
         read_project_file(tmp_path)
 
 
-@pytest.mark.parametrize("is_new", [True, False])
-def test_init_leaves_existing_workflows_as_they_are(tmp_path, is_new):
-    text = project_files(tmp_path, "p", with_example=is_new)[tmp_path / "grampus.yaml"]
-    assert ("\nreuse: run\n" in text) == is_new
-
-
 @pytest.mark.parametrize("dynamic", [False, True])
-@pytest.mark.parametrize("reuse", ["run", None])
+@pytest.mark.parametrize("reuse", ["run", None, False])
 def test_a_workflow_whose_tasks_pass_a_global_does_not_share(tmp_path, dynamic, reuse):
     text = f"""
 from grampus import task, workflow
@@ -110,7 +110,7 @@ def flow():
 """
     found = loaded(tmp_path, text)
     assert not any(task.reuse for task in found.tasks)
-    assert ("`update` sets `RATES`" in found.why_unshared) == bool(reuse)
+    assert ("`update` sets `RATES`" in found.why_unshared) == (reuse is not False)
 
 
 def ready(index, run="r", definitions=13, **fields):
@@ -181,19 +181,6 @@ def test_run_show_explains_a_new_process_on_another_worker(capsys):
     assert capsys.readouterr().out == "\na had a new process: it ran on another worker, w2\n"
 
 
-@pytest.mark.parametrize(
-    ("tasks", "why_unshared", "advises"),
-    [
-        (chain(2, startup=1500), "", True),
-        (chain(2, startup=1500), "a global", False),
-        (chain(2, 4, startup=1500), "", False),
-        (chain(2, 0.5, startup=400), "", False),
-        (chain(1, 4, startup=3000), "", False),
-        (chain(2, startup=1500, process=process_use()), "", False),
-    ],
-)
-def test_run_show_names_the_option_where_it_would_help(capsys, tasks, why_unshared, advises):
-    print_processes(tasks, why_unshared)
-    shown = capsys.readouterr().out
-    assert ('@workflow(reuse="run")' in shown) == advises
-    assert why_unshared in shown
+def test_run_show_says_why_a_workflow_does_not_share(capsys):
+    print_processes(chain(2), "a global")
+    assert capsys.readouterr().out == "\n`reuse: run` is off for this workflow: a global\n"

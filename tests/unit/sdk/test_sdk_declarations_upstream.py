@@ -321,7 +321,7 @@ def test_a_value_may_be_chosen_from_what_is_waited_for_otherwise() -> None:
         " after: {ended: [b, a]}}"
     )
     args = {"x": "{{ either(tasks.b.output, tasks.a.output) }}"}
-    assert found.tasks[2] == Task("c", Python("m:f", args), ended=(("a", "b"),))
+    assert found.tasks[2] == Task("c", Python("m:f", args), ended=(("a", "b"),), reuse="run")
 
 
 def test_a_task_runs_for_each_element_of_a_list() -> None:

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from grampus.domain.graph import references_of
 from grampus.domain.worker_task import needed_definitions
@@ -88,7 +89,8 @@ def test_expressions_keep_their_references_and_wait_for_new_workers(tmp_path: Pa
     workflow = trace(tmp_path, 'a = make(1); show(f"{a} {day}" if dry else s)').workflow
     _, make, show = workflow.tasks
     assert (references_of(show).params, show.after) == (("day", "dry", "s"), ("make",))
-    assert (needed_definitions(make), needed_definitions(show)) == (0, 9)
+    alone = [needed_definitions(replace(task, reuse=False)) for task in (make, show)]
+    assert alone == [0, 9]
     (again,), problems = read_yaml(to_yaml(workflow), "flow.yaml")
     assert (again.workflow, problems) == (workflow, [])
 

@@ -87,6 +87,7 @@ def test_the_example_of_the_contract_is_read() -> None:
                 retry,
                 group="etl",
                 env=env,
+                reuse="run",
             ),
             Task("rest", Sleep(10_000), ("train",), retry, lease=-1, group="other", env=env),
         ),
@@ -119,7 +120,7 @@ def test_short_forms() -> None:
     ]
     assert found.params[5].default == "2026-01-01"
     assert found.tasks[0].action == Http("http://x")
-    assert found.tasks[1] == Task("b", Python("m:f"), ("a",))
+    assert found.tasks[1] == Task("b", Python("m:f"), ("a",), reuse="run")
     assert found.tasks[2] == Task("c", Sleep(1500), retry=Retry(1))
     required = read("workflow: w\nparams: {a: , b: {type: int}}\ntasks: {s: {sleep: 1}}")
     assert required.params == (Param("a", required=True), Param("b", "int", required=True))

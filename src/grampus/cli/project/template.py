@@ -27,14 +27,14 @@ _PROJECT = """\
 # This folder is the root of a Grampus project. To publish it: grampus deploy
 project: %(name)s
 format: 3
-%(reuse)s
+
 # Grampus imports every Python file in these folders, and reads their YAML workflows.
 workflows: %(workflows)s
 
 # Paths that are neither searched nor sent to workers:
 # exclude: [drafts, dbt/target]
 
-# Folders in which tasks may leave files without a warning:
+# Folders in which tasks may leave files that nobody needs:
 # scratch: [.cache, logs]
 
 # pools:
@@ -42,11 +42,6 @@ workflows: %(workflows)s
 
 # alerts:
 #   - {on: [failed, recovered], to: team}
-"""
-#: Only for a folder without workflows, because existing ones could notice it.
-_REUSE = """
-# The Python steps of a run share a process, so they import their libraries only once.
-reuse: run
 """
 _WORKFLOW = '''\
 from datetime import date
@@ -255,7 +250,6 @@ def project_files(
         "commands": "\n".join(f"          {line}" for line in _COMMANDS),
         "requirement": _requirement(), "folder": json.dumps(relative_name(root, top)),
         "test": "      - run: pip install pytest && pytest\n" * with_example,
-        "reuse": _REUSE if with_example else "",
         # A module of the user's with that name would hide the package, or lack the function.
         "package": "example_shared" if _has_other_shared(root) else "shared",
     }  # fmt: skip

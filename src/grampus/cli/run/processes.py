@@ -1,18 +1,18 @@
-"""Shows which steps of a run shared a process, and when sharing would have saved time."""
+"""Shows which steps of a run shared a process, and why others didn't."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from grampus.cli.output import escape, short_duration
+from grampus.cli.output import escape
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import Attempt, TaskRun
     from grampus.sdk.answers.tasks import ProcessUse
 
-#: How many earlier steps a line names, and the least start-up time that deserves advice, in ms.
-_SHOWN_STEPS, _MIN_ADVISED_MS = 3, 2_000
+#: How many earlier steps a line names.
+_SHOWN_STEPS = 3
 
 
 def print_processes(tasks: Sequence[TaskRun], why_unshared: str) -> None:
@@ -27,8 +27,6 @@ def print_processes(tasks: Sequence[TaskRun], why_unshared: str) -> None:
     lines += [f"{task.name}: {line}" for task in tasks for line in task.sharing]
     if why_unshared:
         lines.append(f"`reuse: run` is off for this workflow: {why_unshared}")
-    elif advice := _advise(tasks):
-        lines.append(advice)
     if lines:
         print()
         print("\n".join(map(escape, lines)))
@@ -57,26 +55,3 @@ def _describe(process: ProcessUse, why_moved: str) -> str:
     if process.why_ended:
         parts.append(f"ended its process: {process.why_ended}")
     return "; ".join(parts)
-
-
-def _advise(tasks: Sequence[TaskRun]) -> str:
-    """Names `reuse: run` if steps that follow each other spent most of the run on imports."""
-    last = [(task, task.attempts[-1]) for task in tasks if task.attempts]
-    startups = {
-        task.name: attempt.startup
-        for task, attempt in last
-        if attempt.startup and attempt.process is None and not (task.operator or attempt.cache)
-    }
-    worked = sum(
-        (attempt.ended - (attempt.running or attempt.started)).total_seconds() * 1000
-        for _, attempt in last
-        if attempt.ended is not None
-    )
-    total = sum(startups.values())
-    repeats = len(startups) > 1 and any(task.after for task in tasks if task.name in startups)
-    if not repeats or total < max(_MIN_ADVISED_MS, worked / 2):
-        return ""
-    return (
-        f"Its steps spent {short_duration(total)} on imports, which is most of their time. To"
-        ' import once per run, use @workflow(reuse="run"), or `reuse: run` in YAML or grampus.yaml'
-    )

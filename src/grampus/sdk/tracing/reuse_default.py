@@ -9,7 +9,7 @@ from typing import Any, Literal
 from msgspec.structs import replace
 
 from grampus.domain.workflow import Python, Task
-from grampus.system.project_root import reuses_processes
+from grampus.system.project_root import project_field
 
 
 def workflow_reuse(value: Any) -> Literal["run", False]:
@@ -22,8 +22,8 @@ def workflow_reuse(value: Any) -> Literal["run", False]:
 
 
 def project_reuse(folder: Path) -> Literal["run", False]:
-    """Returns the default for the workflows in `folder`."""
-    return "run" if reuses_processes(folder) else False
+    """Returns the default for the workflows in `folder`, which only their project can turn off."""
+    return False if str(project_field(folder, "reuse")).lower() == "false" else "run"
 
 
 def with_sharing(tasks: Iterable[Task], decided: Container[str]) -> list[Task]:
