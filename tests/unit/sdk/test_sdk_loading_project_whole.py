@@ -335,12 +335,15 @@ def other():
         ({"code": f"1\n{OTHER.format('data/a.csv', '.env')}"}, "", ".env"),
         ({"code": "'data/requirements.txt'"}, "", ""),
         ({"code": "open('data/empty/')"}, "", ""),
-        ({"code": "{'data': 'other/*.csv', '*.csv': './'}"}, "", ""),
+        ({"code": "Path('data').glob('*.csv')"}, "", "data"),
+        ({"code": "Path(__file__).parent / 'data'"}, "data", ""),
+        ({"code": "{'rows': 'other/*.csv', '*.csv': './', 'env': 'docs', 'out': ''}"}, "", ""),
     ],
 )
 def test_naming_a_file_that_is_not_sent_is_refused(tmp_path, is_project, given, ignored, refused):
     text = NAMING.format(**{"options": "", "code": "1", "include": "", "word": "x"} | given)
-    files = {"w.py": text, "data/a.csv": "1", ".env": "", ".gitignore": "data\n.env"}
+    files = {"w.py": text, "data/a.csv": "1", ".env": "", ".gitignore": "data\n.env\nenv\nout"}
+    files |= {"env/pyvenv.cfg": "", "docs/a.md": "", "out": ""}
     project = f"project: p\nformat: 3\nworkflows: [w.py]\nexclude: [{ignored}]"
     files |= {"grampus.yaml": project} if is_project else {".grampusignore": ignored}
     write_files(tmp_path, files)

@@ -61,18 +61,18 @@ class SentFiles:
             return
         sent = {folder / x for name in self.sizes for x in (Path(name), *Path(name).parents)}
         unsent = UnsentPaths(
-            folder, workflow, lambda x: x in sent or rule.is_excluded(x) or rule.is_private(x)
+            rule, workflow, lambda x: x in sent or rule.is_excluded(x) or rule.is_private(x)
         )
         named = []
         for part, inside in parts_by_folder(shlex.join(command)):
             base = Path(os.path.normpath(folder / inside))
             for word in plain_words(part):
-                named.append(("the command", word, base))
+                named.append(("the command", unsent.find(word, base)))
                 if word.endswith(".py") and base / word in sent:
-                    found = paths_in(base / word)
-                    named += [(f"{word}:{line}", text, base) for text, line in found]
-        for place, text, base in named:
-            if name := unsent.find(text, base):
+                    for text, line in paths_in(base / word):
+                        named.append((f"{word}:{line}", unsent.find_in_code(text, base)))
+        for place, name in named:
+            if name:
                 raise UsageError(
                     f"{place} names {name}, which isn't sent. If the job reads it, pass --include."
                     " If it doesn't, pass --exclude, or list it in a .grampusignore"

@@ -154,7 +154,7 @@ class FileRule:
         todo = [self.root]
         while todo and len(found.sizes) < _MAX_SEEN:
             for path in sorted(todo.pop().iterdir()):
-                if self._is_generated(path) or self.is_excluded(path):
+                if self.is_generated(path) or self.is_excluded(path):
                     continue
                 name = path.relative_to(self.root).as_posix()
                 is_ignored = self.is_ignored(path) or self.is_private(path)
@@ -190,7 +190,7 @@ class FileRule:
         target = path.resolve().relative_to(real_root)
         return bool(find_credentials(target.as_posix())) or self.is_private(self.root / target)
 
-    def _is_generated(self, path: Path) -> bool:
+    def is_generated(self, path: Path) -> bool:
         if path.name in (".git", "__pycache__") or path.suffix in (".pyc", ".pyo"):
             return True
         if not path.is_dir():

@@ -110,7 +110,7 @@ class SourceFiles:
         }
         known = {each for path in sent for each in (path, *path.parents)}
         rule = FileRule(Path(os.path.abspath(self.folder)))
-        unsent = UnsentPaths(self.folder, workflow, lambda x: x in known or rule.is_private(x))
+        unsent = UnsentPaths(rule, workflow, lambda x: x in known or rule.is_private(x))
         modules = [path for path in self.files if path.suffix == ".py"]
         if not any(isinstance(task.action, Python) for task in workflow.tasks):
             # The declaration and its imports only run here.
@@ -137,7 +137,8 @@ class SourceFiles:
         included = included_by(modules)
         for module in modules:
             for text, line in paths_in(module):
-                name = unsent.find(text, self.folder) or unsent.find(text, module.parent)
+                name = unsent.find_in_code(text, self.folder)
+                name = name or unsent.find_in_code(text, module.parent)
                 if not name or is_at_publish(module, line):
                     continue
                 path = Path(os.path.abspath(self.folder / name))

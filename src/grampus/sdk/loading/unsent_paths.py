@@ -1,7 +1,7 @@
 """Finds the paths that a workflow names, and that exist here although workers don't get them.
 
-A task would read such a path as nothing. A plain word such as `build` doesn't count, even if there
-is a folder of that name.
+A task would read such a path as nothing. A plain word such as `data` counts only in Python code,
+which builds paths from such words, and only if git ignores a folder of that name.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from grampus.domain.credential_files import find_credentials
 from grampus.domain.datasets.options import bundle_path, uses_of
 from grampus.domain.workflow import Workflow
 from grampus.errors import UsageError
-from grampus.sdk.checkout.file_rule import USE_SECRETS, patterns
+from grampus.sdk.checkout.file_rule import USE_SECRETS, FileRule, patterns
 from grampus.sdk.checkout.local_output import is_local_dataset
 from grampus.sdk.declared_workflows import declared_in
 from grampus.sdk.loading.packages import syntax_tree
@@ -28,6 +28,7 @@ from grampus.sdk.tracing.frozen_values.outline import lines_of, outline_of
 
 #: Matches a text that is a path rather than a word: it has a slash or a suffix.
 PATH = re.compile(r"/|\.\w{1,10}\Z")
+_WORD = re.compile(r"[\w-]+")
 _PATTERN_IN_FOLDER = re.compile(r"(\./)?[^*?/.][^*?/]*/.*[*?]")
 _PACKAGE_LIST = re.compile(
     r"(requirements|constraints|environment|conda).*\.(txt|in|ya?ml)\Z|pyproject\.toml\Z|uv\.lock\Z"
@@ -36,9 +37,9 @@ _MAX_MATCHES, _MAX_LENGTH = 100, 500
 
 
 class UnsentPaths:
-    def __init__(self, folder: Path, workflow: Workflow, is_known: Callable[[Path], bool]) -> None:
+    def __init__(self, rule: FileRule, workflow: Workflow, is_known: Callable[[Path], bool]) -> None:
         """`is_known` says whether a path is sent, or is excluded on purpose."""
-        self._folder, self._is_known = Path(os.path.abspath(folder)), is_known
+        self._rule, self._folder, self._is_known = rule, rule.root, is_known
         uses = ((task, use) for task in workflow.tasks for use in uses_of(task))
         self._datasets = {self._folder / bundle_path(task, use.folder) for task, use in uses}
         self._outputs = [x for task in workflow.tasks for x in (*task.files, *task.scratch)]
@@ -55,6 +56,14 @@ class UnsentPaths:
             if os.path.exists(path) and self._folder in path.parents and self._is_missed(path):
                 return path.relative_to(self._folder).as_posix()
         return ""
+
+    def find_in_code(self, text: str, base: Path) -> str:
+        """Like `find`, for a string in a Python file."""
+        if _WORD.fullmatch(text) and os.path.isdir(f"{base}/{text}"):
+            folder = Path(os.path.abspath(base / text))
+            if self._rule.is_ignored(folder) and not self._rule.is_generated(folder):
+                text += "/"
+        return self.find(text, base)
 
     def _is_missed(self, path: Path) -> bool:
         name = path.relative_to(self._folder).as_posix()
@@ -81,11 +90,11 @@ def describe_unsent(name: str, exclusion: str) -> str:
 
 
 def paths_in(module: Path) -> list[tuple[str, int]]:
-    """Returns the strings in a Python file that look like paths, each with its line."""
+    """Returns the strings in a Python file that may be paths, each with its line."""
     found = [
         (text, line)
         for text, line in strings_in(module)
-        if len(text) <= _MAX_LENGTH and PATH.search(text) and not _PACKAGE_LIST.search(text)
+        if len(text) <= _MAX_LENGTH and not _PACKAGE_LIST.search(text)
     ]
     return sorted(found, key=itemgetter(1))
 

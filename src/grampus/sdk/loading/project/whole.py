@@ -303,7 +303,8 @@ class WholeFiles(SourceFiles):
             return not (self._project.rule.is_ignored(path) or is_hidden(name))
 
         sent = [x for x in modules if x.suffix == ".py" and self.can_send(str(x))]
-        self._refuse(UnsentPaths(self.folder, workflow, is_known), named, sent, "`exclude`")
+        unsent = UnsentPaths(self._project.rule, workflow, is_known)
+        self._refuse(unsent, named, sent, "`exclude`")
 
     def check_import(self, workflow: Workflow, reads: Sequence[Path]) -> None:
         """Reports how the import of a workflow's file, which has read `reads`, would differ on a
