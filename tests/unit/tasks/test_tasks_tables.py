@@ -149,7 +149,6 @@ def test_pandas_reads_the_same_types_as_after_to_parquet():
         "flag": pd.array([True, None], "boolean"),
         "name": pd.array(["a", None], "string"),
         "size": pd.Categorical(["s", "l"], ["s", "l"], ordered=True),
-        "month": pd.period_range("2026-01", periods=2, freq="M"),
         "at": pd.to_datetime([NOON, None]).tz_convert("Europe/Lisbon"),
         "tags": [["a"], None],
         "money": [Decimal("1.50"), None],
@@ -217,3 +216,71 @@ def test_only_parquet_needs_pyarrow(monkeypatch):
     exporting.export(pl.DataFrame({"a": [1]}), "parquet")
     with pytest.raises(TaskFailure, match="add pyarrow to its `requires`"):
         exporting.export([{"a": 1}], "parquet")
+
+
+def test_a_model_of_pydantic_has_the_columns_of_its_dump():
+    from pydantic import BaseModel, Field, computed_field
+
+    class Card(BaseModel):
+        owner: str
+        number: str = Field(exclude=True)
+
+    class Order(BaseModel, extra="allow"):
+        qty: int
+        secret: str = Field(exclude=True)
+        card: Card
+
+        @computed_field
+        def total(self) -> int:
+            return 2 * self.qty
+
+    orders = [Order(qty=2, secret="s", card=Card(owner="o", number="4111"), coupon="SPRING")]
+    assert cells(orders) == [
+        ["qty", "card", "coupon", "total"],
+        ["2", '{"owner": "o"}', "SPRING", "4"],
+    ]
+    assert parquet(orders) == {name: [value] for name, value in orders[0].model_dump().items()}
+    assert parquet([{"card": orders[0].card}]) == {"card": [{"owner": "o"}]}
+
+
+def test_rows_of_other_libraries_are_asked_for_their_fields():
+    import msgspec
+    import sqlalchemy
+
+    class SparkRow(tuple):
+        def asDict(self):  # noqa: N802
+            return {"city": self[0], "n": self[1]}
+
+    with sqlalchemy.create_engine("sqlite://").connect() as connection:
+        rows = connection.execute(sqlalchemy.text("SELECT 'Oslo' city, 3 n")).all()
+    struct = msgspec.defstruct("Place", ["city", "n"])
+    for value in (rows, [SparkRow(("Oslo", 3))], [struct("Oslo", 3)]):
+        assert text_of(value) == "city,n\nOslo,3\n"
+        assert parquet(value) == {"city": ["Oslo"], "n": [3]}
+
+
+@pytest.mark.parametrize("last", ["2026-07-02", "2026-07-02 08:30", "2026-07-02 08:30:00.25"])
+@pytest.mark.parametrize("zone", [None, "Europe/Lisbon"])
+def test_a_column_of_times_has_one_format_in_all_slices(monkeypatch, last, zone):
+    times = pd.Series(pd.to_datetime(["2026-07-01", None, last], format="ISO8601"))
+    frame = pd.DataFrame({"at": times.dt.tz_localize(zone), "n": 1})
+    monkeypatch.setattr(exporting, "CSV_CELLS", 2)
+    written = pd.read_csv(io.StringIO(text_of(frame)))["at"]
+    assert written.dropna().str.len().nunique() == 1
+    assert pd.to_datetime(written).dropna().tolist() == frame["at"].dropna().tolist()
+
+
+def test_periods_and_intervals_mean_the_same_to_every_reader():
+    months = pd.DataFrame(
+        {"month": pd.period_range("2026-01", periods=2, freq="M").insert(2, None)}
+    )
+    assert parquet(months) == {"month": ["2026-01", "2026-02", None]}
+    spans = pa.table({"span": pa.array([(1, 2, 3), None], pa.month_day_nano_interval())})
+    assert cells(spans)[1:] == [['{"months": 1, "days": 2, "nanoseconds": 3}'], [""]]
+
+
+@pytest.mark.parametrize("nest", [lambda x: {"at": x}, lambda x: [x], lambda x: {"a": [{"at": x}]}])
+def test_parquet_drops_no_time_of_day_inside_a_cell(nest):
+    assert parquet([{"a": nest(NOON)}, {"a": None}]) == {"a": [nest(NOON), None]}
+    with pytest.raises(TaskFailure, match="mixes dates and times"):
+        parquet([{"a": nest(NOON.date())}, {"a": None}, {"a": nest(NOON)}])

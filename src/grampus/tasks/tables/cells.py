@@ -14,6 +14,8 @@ from typing import Any, BinaryIO
 
 #: A spreadsheet computes a text that begins like this, unless it is just a negative number.
 _FORMULA = re.compile(r"(?!-\d+(\.\d+)?([eE][-+]?\d+)?\Z)([\t\r]|\s*[-=+@])")
+#: Those of pydantic, of named tuples and SQLAlchemy, and of PySpark.
+_FIELD_METHODS = ("model_dump", "_asdict", "asDict")
 
 
 class Csv:
@@ -47,16 +49,20 @@ class Csv:
 
 
 def fields_of(value: Any) -> Mapping[Any, Any] | None:
-    """Returns the fields of a dict, dataclass, named tuple, or model of pydantic or msgspec."""
+    """Returns the fields of a row, or None for another value. A row that can list them is asked, so
+    that what it hides stays out."""
     if isinstance(value, Mapping):
         return value
     kind = type(value)
+    for name in _FIELD_METHODS:
+        if callable(method := getattr(kind, name, None)):
+            fields = method(value)
+            return fields if isinstance(fields, Mapping) else None
     if dataclasses.is_dataclass(kind):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(kind)}
-    for attribute in ("_fields", "__pydantic_fields__", "__struct_fields__"):
-        if names := getattr(kind, attribute, None):
-            return {name: getattr(value, name) for name in names}
-    return None
+    # A named tuple that is written in C, such as Arrow's interval, or a struct of msgspec.
+    names = getattr(kind, "__match_args__" if issubclass(kind, tuple) else "__struct_fields__", ())
+    return {name: getattr(value, name) for name in names} if names else None
 
 
 def _simplify(value: Any) -> Any:

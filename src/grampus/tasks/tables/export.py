@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import codecs
 import os
+from collections import Counter
 from collections.abc import Iterator
 from typing import Any, BinaryIO
 
@@ -39,7 +40,7 @@ def _write_csv(table: Table, csv: Csv) -> None:
 
 
 def _write_parquet(table: Table, file: BinaryIO) -> None:
-    if twice := [name for at, name in enumerate(table.names) if name in table.names[:at]]:
+    if twice := [name for name, count in Counter(table.names).items() if count > 1]:
         raise TaskFailure(f"it has two columns named {twice[0]!r}. Download it as CSV")
     if table.write_parquet(file):
         return

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable, Sequence
-from datetime import date, datetime
+from datetime import date, datetime, time, timezone
+from functools import cached_property
+from itertools import chain, compress
 from typing import Any, BinaryIO
 
 from grampus.tasks.failure import TaskFailure
@@ -50,17 +52,23 @@ def _is(value: object, library: str, *names: str) -> bool:
     return module is not None and isinstance(value, tuple(getattr(module, n) for n in names))
 
 
-def _check_times(column: Iterable[Any], array: Any) -> None:
+def _check_times(values: Iterable[Any], array: Any) -> None:
     """pyarrow converts all values to the type of the first. It would drop a time of day, assume UTC
     for a local time, and count a number from 1970. Raises TypeError."""
-    kinds = {
-        (isinstance(each, date), isinstance(each, datetime), getattr(each, "tzinfo", None) is None)
-        for each, is_there in zip(column, array.is_valid().to_pylist(), strict=True)
-        if is_there
-    }
-    if len({kind[:2] for kind in kinds}) > 1:
+    from pyarrow import types
+
+    kind = array.type
+    if not (types.is_temporal(kind) or types.is_struct(kind) or types.is_list(kind)):
+        return
+    present = list(compress(values, array.is_valid().to_pylist()))
+    if types.is_list(kind):
+        _check_times(chain.from_iterable(present), array.flatten())
+    elif types.is_struct(kind):
+        for field, part in zip(kind, array.drop_null().flatten(), strict=True):
+            _check_times([each.get(field.name) for each in present], part)
+    elif len({(isinstance(each, date), isinstance(each, datetime)) for each in present}) > 1:
         raise TypeError("it mixes dates and times with each other, or with numbers")
-    if len(kinds) > 1:
+    elif len({getattr(each, "tzinfo", None) is None for each in present}) > 1:
         raise TypeError("it has times with and without a time zone")
 
 
@@ -71,8 +79,7 @@ def _arrow_table(names: list[str], columns: Iterable[Any]) -> Any:
     for name, column in zip(names, columns, strict=True):
         try:
             arrays.append(array := pyarrow.array(column, from_pandas=True))
-            has_objects = isinstance(column, list) or column.dtype.name == "object"
-            if has_objects and pyarrow.types.is_temporal(array.type):
+            if isinstance(column, list) or column.dtype.name == "object":
                 _check_times(column, array)
         except (pyarrow.ArrowException, OverflowError, TypeError) as error:
             raise TaskFailure(
@@ -107,7 +114,15 @@ class _Rows(Table):
         csv.write([csv.cell(row.get(key)) for row in rows] for key in self._keys)
 
     def to_arrow(self) -> Any:
-        return _arrow_table(self.names, ([row.get(k) for row in self._rows] for k in self._keys))
+        columns = ([_as_dict(row.get(key)) for row in self._rows] for key in self._keys)
+        return _arrow_table(self.names, columns)
+
+
+def _as_dict(cell: Any) -> Any:
+    """pyarrow knows no models or dataclasses. Other cells stay as they are."""
+    is_plain = cell is None or isinstance(cell, str | int | float | dict | list)
+    fields = None if is_plain else fields_of(cell)
+    return cell if fields is None else {name: _as_dict(each) for name, each in fields.items()}
 
 
 class _Pandas(Table):
@@ -138,13 +153,25 @@ class _Pandas(Table):
     def _join(label: object) -> str:
         return "_".join(filter(None, map(str, label if isinstance(label, tuple) else [label])))
 
+    @cached_property
+    def _times(self) -> dict[int, str]:
+        """The smallest unit that each column of times needs. pandas would choose one for each slice,
+        or with a time zone for each value, and then can't read its own file."""
+        columns = enumerate(self._columns)
+        return {at: _smallest_unit(column) for at, column in columns if column.dtype.kind == "M"}
+
     def write_csv(self, start: int, stop: int, csv: Csv) -> None:
-        csv.write(self._cells(column.iloc[start:stop], csv) for column in self._columns)
+        csv.write(
+            self._cells(column.iloc[start:stop], self._times.get(at, ""), csv)
+            for at, column in enumerate(self._columns)
+        )
 
     @staticmethod
-    def _cells(column: Any, csv: Csv) -> list[object]:
+    def _cells(column: Any, time_unit: str, csv: Csv) -> list[object]:
         kind = column.dtype.kind
-        if kind == "M":
+        if time_unit:
+            cells = _write_times(column, time_unit)
+        elif kind == "M":
             cells = column.astype(str).tolist()
         elif kind == "f" and getattr(column.dtype, "itemsize", 8) < 8:
             cells = column.to_numpy("float32", na_value=0).astype(str).astype(float).tolist()
@@ -159,12 +186,37 @@ class _Pandas(Table):
     def to_arrow(self) -> Any:
         import pyarrow
 
-        table = _arrow_table(self.names, self._columns)
+        # Only pandas can read a period from Parquet. For other readers it is a count since 1970.
+        whole = [
+            column.astype("string") if column.dtype.name.startswith("period") else column
+            for column in self._columns
+        ]
+        table = _arrow_table(self.names, whole)
         # Without its own metadata, pandas reads integers with gaps as floats, and loses digits.
-        columns = (column.iloc[:0].reset_index(drop=True) for column in self._columns)
+        columns = (column.iloc[:0].reset_index(drop=True) for column in whole)
         empty = sys.modules["pandas"].DataFrame(dict(zip(self.names, columns, strict=True)))
         described = pyarrow.Table.from_pandas(empty, table.schema, preserve_index=False)
         return table.replace_schema_metadata(described.schema.metadata)
+
+
+def _smallest_unit(times: Any) -> str:
+    """Returns numpy's name of the coarsest unit that loses nothing."""
+    if not times.dtype.name.startswith("datetime64"):
+        return ""  # Arrow's types have one format already.
+    local = times.dt.tz_localize(None).dropna().to_numpy()
+    units = ("D", "s", "ms", "us") if times.dt.tz is None else ("s", "ms", "us")
+    return next((x for x in units if (local.astype(f"datetime64[{x}]") == local).all()), "ns")
+
+
+def _write_times(times: Any, unit: str) -> list[Any]:
+    numpy = sys.modules["numpy"]
+    local = times.dt.tz_localize(None).to_numpy()
+    texts = [each.replace("T", " ") for each in numpy.datetime_as_string(local, unit).tolist()]
+    if times.dt.tz is None:
+        return texts
+    offsets = (local - times.dt.tz_convert(None).to_numpy()).astype("timedelta64[s]").tolist()
+    names = {each: time(tzinfo=timezone(each)).isoformat()[8:] for each in {*offsets} - {None}}
+    return [text + names.get(offset, "") for text, offset in zip(texts, offsets, strict=True)]
 
 
 class _Polars(Table):
@@ -210,7 +262,8 @@ class _Arrow(Table):
 
         def prepare(column: Any) -> Any:
             kind = column.type
-            is_plain = types.is_primitive(kind) and not types.is_duration(kind)
+            is_span = types.is_duration(kind) or types.is_interval(kind)
+            is_plain = types.is_primitive(kind) and not is_span
             is_text = types.is_string(kind) or types.is_large_string(kind)
             if is_plain or types.is_decimal(kind) or (is_text and not csv.is_for_spreadsheet):
                 return column
