@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 import grampus
-from grampus.tasks.notebook.packages.environment import site_of
+from grampus.tasks.installer.layer import site_of
 from grampus.worker.release.users import remove_unused
 from tests.support.processes.node import Ground, until
 from tests.support.samples.wheels import make_wheel

@@ -12,8 +12,8 @@ from importlib.metadata import version
 
 import pytest
 
+from grampus.tasks.installer import layer
 from grampus.tasks.installer.variables import SETTINGS, for_cells, for_installer, pack_settings
-from grampus.tasks.notebook.packages import environment
 from grampus.tasks.notebook.packages.environment import KernelEnvironment
 from grampus.tasks.notebook.packages.folder import FolderPackages
 from grampus.tasks.notebook.packages.lock import Lock, PackagesFailed, read_lock
@@ -63,8 +63,8 @@ def test_pip_leaves_the_workers_packages_alone(tmp_path, monkeypatch, has_pip):
     before = {path: path.read_bytes() for path in worker.rglob("*") if path.is_file()}
     if not has_pip:
         pytest.importorskip("ensurepip")
-        monkeypatch.setattr(environment, "find_spec", lambda name: None)
-    env = KernelEnvironment(tmp_path / "an env", [str(worker)])
+        monkeypatch.setattr(layer, "find_spec", lambda name: None)
+    env = KernelEnvironment(tmp_path / "an env", layer.Base.own()._replace(sites=[str(worker)]))
     env.create()
     wheel = make_wheel(tmp_path, "whale", "sound = 2", "2.0")
     assert "outside environment" in shell(env, "python -m pip uninstall -y whale")

@@ -88,8 +88,8 @@ def run_with_engine(host: Host, run: Callable[[], Any]) -> Any:
 
 def _help_kernel(host: Host, member: Member) -> NoReturn:
     """In the Workbench, it serves one cluster after another until the attempt is stopped."""
+    from grampus.tasks.installer.layer import site_of
     from grampus.tasks.masking.cell_secrets import offered
-    from grampus.tasks.notebook.packages.environment import site_of
     from grampus.tasks.notebook.with_secrets import cell_values
 
     if (command := host.spec.kernel) and command[0] != sys.executable:  # It has `requires`.

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import configparser
 import os
-import sys
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from grampus.domain.definition.canonical_forms import split_option
 from grampus.system.toml_limits import load_toml
+from grampus.tasks.installer.layer import SITE_CONFIG
 
 #: Settings of pip that uv takes from a variable as they are.
 _SAME = {
@@ -31,8 +31,6 @@ _UV_VARIABLES = ("UV_INDEX", "UV_DEFAULT_INDEX", "UV_INDEX_URL", "UV_EXTRA_INDEX
 #: Makes uv use the certificate store of the system. Older versions know only the second name.
 _SYSTEM_CERTS = ("UV_SYSTEM_CERTS", "UV_NATIVE_TLS")
 SYSTEM_STORE = Path("/etc/ssl/certs")
-#: The file of `pip config --site`.
-SITE_CONFIG = Path(sys.prefix, "pip.conf")
 
 
 def for_uv(env: Mapping[str, str], requires: Sequence[str]) -> tuple[dict[str, str], list[str]]:

@@ -27,6 +27,7 @@ from traitlets.config import Config
 from grampus.domain.definition.import_path import import_path
 from grampus.domain.training.engines import COPY_VARIABLE, MEMBER_VARIABLE
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.installer.layer import Base
 from grampus.tasks.masking.cell_outputs import CellMasks, cell_masks
 from grampus.tasks.masking.cell_secrets import read_offered
 from grampus.tasks.notebook.conflicts import describe_conflict
@@ -39,7 +40,6 @@ from grampus.tasks.notebook.kernel_options import (
 from grampus.tasks.notebook.packages.environment import (
     KernelEnvironment,
     is_workers_python,
-    site_of,
 )
 from grampus.tasks.notebook.parameters import add_parameters
 from grampus.tasks.notebook.socket_folder import socket_folder
@@ -204,13 +204,13 @@ def _launch(
     of this attempt alone. Raises TaskFailure."""
     if place.environment is not None and is_workers_python(command):
         return place.environment().kernel(command, os.environ)
-    behind = None
+    base = None
     if python and is_ipython(command):
         # Other tasks share the environment of `requires`, so nobody may install into it.
         command = [sys.executable, *python[1:], "ipykernel_launcher", "-f", "{connection_file}"]
         if python[0] != sys.executable:
-            behind = [str(site_of(Path(python[0]).parents[1]))]
-    environment = KernelEnvironment(spare, behind)
+            base = Base.of(python[0])
+    environment = KernelEnvironment(spare, base)
     try:
         environment.create()
     except OSError as error:

@@ -21,6 +21,7 @@ from grampus.tasks import runner
 from grampus.tasks.reuse.log_descriptors import LogDescriptors
 from grampus.tasks.reuse.process_state import ProcessState
 from grampus.tasks.secret_values import receive_secrets
+from grampus.tasks.startup.own_layer import has_installed
 
 #: How much more than after its first attempt a process may use: bytes of memory, and descriptors.
 MAX_MEMORY_GROWTH, MAX_DESCRIPTOR_GROWTH = 512 << 20, 100
@@ -84,6 +85,8 @@ def find_leftovers() -> str:
     their parent."""
     if _thread._count() and _thread._count() > _count_progress_monitors():
         return "it left threads running"
+    if has_installed():
+        return "it installed packages"
     try:
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
     except ChildProcessError:

@@ -18,6 +18,7 @@ from grampus.tasks.cache.hints import watch_imports
 from grampus.tasks.secret_values import receive_secrets
 from grampus.tasks.spec import runs_batch
 from grampus.tasks.startup.host import Host
+from grampus.tasks.startup.own_layer import enter_layer
 
 _BOOT = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "boot.py")
 UNLISTABLE = "_GRAMPUS_UNLISTABLE"
@@ -70,6 +71,12 @@ def prepare_process(host: Host) -> None:
     # A warm attempt has no main file. Some libraries take that for an interactive session.
     vars(sys.modules["__main__"]).setdefault("__file__", _BOOT)
     sys.argv = [host.spec.task.name]
+
+
+def move_to_layer(host: Host) -> None:
+    task = host.spec.task
+    is_same_python = isinstance(task.action, Python) and task.python is None
+    enter_layer(task.env, is_shared=host.hooks is not None, is_same_python=is_same_python)
 
 
 def take_secrets(host: Host) -> None:

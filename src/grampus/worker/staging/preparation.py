@@ -51,7 +51,7 @@ from grampus.worker.staging.needed_blobs import (
     BlobLost,
     needed_inputs,
 )
-from grampus.worker.staging.needs.code import CachedResult, Code, Environment
+from grampus.worker.staging.needs.code import CachedResult, Code, Environment, OwnPackages
 from grampus.worker.staging.needs.inputs import Inputs
 from grampus.worker.staging.needs.lasting import Checkpoints, Datasets, Home
 from grampus.worker.staging.needs.machine import Gpus, Spark
@@ -67,6 +67,7 @@ NEEDS: tuple[type[Need], ...] = (
     Code,
     Environment,
     CachedResult,
+    OwnPackages,
     Checkpoints,
     Inputs,
     Datasets,

@@ -44,6 +44,8 @@ class StagedAttempt(Struct):
     folder: str | None = None
     #: `Environment`
     dependencies: Dependencies | None = None
+    #: `OwnPackages`: the folder of packages in its layer, or "".
+    layer: str = ""
     #: `CachedResult`: why it has to run.
     miss: Miss | None = None
     #: `Checkpoints`: their folder, or "".

@@ -78,7 +78,7 @@ class WorkFolders:
         """Returns an empty folder. Raises OSError."""
         path = self.take_now(_NO_BUNDLE, EVER)
         if path is None:
-            path = self._next()
+            path = self.next_path()
             os.mkdir(path, 0o700)
             os.utime(path, ns=(UNMODIFIED_MTIME_NS, UNMODIFIED_MTIME_NS))
             self._trees[path] = CheckedTree(path, Contents())
@@ -96,7 +96,7 @@ class WorkFolders:
                 if await asyncio.to_thread(self._trees[path].check, since):
                     return path
             self._discard_changed(path)
-        path = self._next()
+        path = self.next_path()
         self._trees[path] = CheckedTree(path, bundle.contents)
         with self._discarded_on_error(path):
             await asyncio.to_thread(self._trees[path].copy_from, bundle)
@@ -115,7 +115,7 @@ class WorkFolders:
     def _idle_copies(self, bundle: str) -> list[str]:
         return [path for path, source in reversed(self._idle.items()) if source == bundle]
 
-    def _next(self) -> str:
+    def next_path(self) -> str:
         """Returns the path for the next folder. Raises OSError."""
         # The sticky bit tells it from a folder that a task has created (`stray_writes.py`).
         self._current.mkdir(mode=0o1700, parents=True, exist_ok=True)

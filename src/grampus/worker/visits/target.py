@@ -10,6 +10,7 @@ from pathlib import Path
 from grampus.domain.templates.marks import is_template
 from grampus.tasks.launch import plan
 from grampus.tasks.reports.rendered_env import read_shown
+from grampus.tasks.startup.own_layer import LAYER, layer_variables
 from grampus.tasks.tracking import mlflow_launch
 from grampus.worker.process.process_tree import MARK, children, descendants
 from grampus.worker.staging.staged_attempt import StagedAttempt
@@ -60,6 +61,8 @@ def read_variables(staged: StagedAttempt, pid: int, term: str) -> list[bytes]:
         # tmux starts login shells, whose start-up files may put another Python first.
         restore = f"PATH={shlex.quote(env['PATH'])}:$PATH; unset PROMPT_COMMAND"
         env.setdefault("PROMPT_COMMAND", f"if shopt -q login_shell; then {restore}; fi")
+    if LAYER in env:
+        env |= layer_variables(env)
     if term:
         prompt = staged.stem.partition("/")[2].rpartition(".")[0]
         env |= {"TERM": term, "PS1": f"{prompt}$ ", "HISTFILE": ""}

@@ -1,67 +1,47 @@
-"""The virtual environment in which a kernel runs.
-
-It takes all installations, and sees the worker's packages behind its own. So an empty one runs any
-notebook that the worker could run, and making it needs no installer. It guards against accidents,
-not against intent: a cell can still write wherever its system user can.
-"""
+"""The virtual environment in which a kernel runs: a layer (`tasks/installer/layer.py`)."""
 
 from __future__ import annotations
 
 import os
-import shlex
 import shutil
-import site
 import sys
-import sysconfig
 import venv
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from importlib.util import find_spec
 from pathlib import Path
 
 from grampus.system import kept_release
-from grampus.tasks.installer.installer_settings import SITE_CONFIG
+from grampus.tasks.installer.layer import Base, create_venv, has_text, make_layer
 from grampus.tasks.installer.variables import for_cells
 from grampus.tasks.notebook.kernel_options import is_ipython
 
 _MAJOR, _MINOR = sys.version_info[:2]
 _VERSIONS = ("", f"{_MAJOR}", f"{_MAJOR}.{_MINOR}")
-#: Python reads `.pth` files by name. The paths of editable installations come before this one's.
-_LINK = "zz_grampus_worker.pth"
-#: While pip builds a package, it must see only the build's own tools, and not the worker's.
-_ADD = (
-    "import os, site, sys; 'pip-build-env-' in os.environ.get('PYTHONPATH', '')"
-    " or list(map(site.addsitedir, filter(lambda each: each not in sys.path, {!a})))\n"
-)
-_NO_PIP = Path(__file__).with_name("missing_pip.py")
 
 
 class KernelEnvironment:
     """A virtual environment in the folder `place`."""
 
-    def __init__(self, place: Path, behind: Sequence[str] | None = None) -> None:
-        """`behind`: the folders of packages that it sees too. Default: those of this process."""
+    def __init__(self, place: Path, base: Base | None = None) -> None:
+        """`base` is the Python whose packages it sees too. Default: that of this process."""
         self.place = place
         self.python = str(place / "bin" / "python")
-        self.site = site_of(place)
-        self.behind = own_sites() if behind is None else list(behind)
+        self._is_own = base is None
+        self._base = base or Base.own()._replace(sites=own_sites())
+        self.site, self.behind = self._base.site_in(place), list(self._base.sites)
 
     def create(self) -> None:
         """Makes the environment, or adapts it to a worker that has changed. Raises OSError."""
         made_by = f"{os.path.realpath(sys.executable)} {_MAJOR}.{_MINOR}"
         stamp = self.place / "made-by"
-        if not (_has_text(stamp, made_by) and os.path.exists(self.python) and self.site.is_dir()):
+        if not (has_text(stamp, made_by) and os.path.exists(self.python) and self.site.is_dir()):
             self.remove()
-            venv.EnvBuilder(symlinks=True).create(self.place)
+            if self._is_own:  # People use these in a terminal, with any shell's `activate`.
+                venv.EnvBuilder(symlinks=True).create(self.place)
+            else:
+                create_venv(self.place, self._base)
             stamp.write_text(made_by)
-        _write(self.site / _LINK, _ADD.format([*self.behind, self._pip()]))
-        for version in _VERSIONS:
-            # Otherwise `!pip` finds that of the worker.
-            if not (script := self.place / "bin" / f"pip{version}").exists():
-                _write(script, f'#!/bin/sh\nexec {shlex.quote(self.python)} -m pip "$@"\n')
-                script.chmod(0o755)
-        if SITE_CONFIG.is_file() and not os.path.lexists(link := self.place / SITE_CONFIG.name):
-            link.symlink_to(SITE_CONFIG)
+        make_layer(self.place, self._base)
 
     def remove(self) -> None:
         with suppress(FileNotFoundError):
@@ -92,19 +72,6 @@ class KernelEnvironment:
                 found["PATH"] = f"{programs}{os.pathsep}{found['PATH']}"
         return list(command), found
 
-    def _pip(self) -> str:
-        """Returns an entry of `sys.path` with pip, for the case that no other has one."""
-        found = find_spec("pip")
-        origin = found and found.origin
-        tools = self.place / ("worker-pip" if origin else "no-pip")
-        link = tools / ("pip" if origin else "pip/__main__.py")
-        target = (Path(origin).parent if origin else _NO_PIP).resolve()
-        if link.resolve() != target:
-            link.parent.mkdir(parents=True, exist_ok=True)
-            link.unlink(missing_ok=True)
-            link.symlink_to(target)
-        return str(tools)
-
 
 def activated(environ: Mapping[str, str], place: Path) -> dict[str, str]:
     """Returns `environ` with the virtual environment in `place` first on PATH."""
@@ -122,32 +89,11 @@ def is_workers_python(command: Sequence[str]) -> bool:
     return not folder or _has_worker(Path(folder))
 
 
-def site_of(place: Path) -> Path:
-    """Returns the folder with the packages of a virtual environment of this Python."""
-    return Path(sysconfig.get_path("purelib", "venv", {"base": str(place)}))
-
-
 def own_sites() -> list[str]:
     """Returns the folders from which this process imports installed packages."""
-    known = {*site.getsitepackages(), site.getusersitepackages()}
-    sites = [each for each in dict.fromkeys(sys.path) if each in known]
+    sites = list(Base.own().sites)
     return [kept_release.import_root(), *sites] if kept_release.folder() else sites
 
 
 def _has_worker(programs: Path) -> bool:
     return programs.resolve() == Path(sys.executable).parent.resolve()
-
-
-def _has_text(path: Path, text: str) -> bool:
-    try:
-        return path.read_text() == text
-    except (OSError, ValueError):
-        return False
-
-
-def _write(path: Path, text: str) -> None:
-    """Replaces a file at once, because other kernels may be starting in the environment."""
-    if not _has_text(path, text):
-        aside = path.with_name(f".{path.name}.new")
-        aside.write_text(text)
-        aside.replace(path)

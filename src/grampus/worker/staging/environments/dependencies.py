@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import math
 import os
+import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
@@ -72,6 +73,10 @@ class Dependencies(Struct, frozen=True):
     #: None also if an earlier process has launched the attempt.
     environment_seal: SealedFolder | None = None
     model_seal: SealedFolder | None = None
+
+    @property
+    def python(self) -> str:
+        return sys.executable if self.environment is None else self.environment.python
 
     def are_untouched(self) -> bool:
         """Returns False if a program may have changed the environment or the model."""

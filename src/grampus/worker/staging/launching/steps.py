@@ -48,6 +48,7 @@ from grampus.tasks.launch import (
 )
 from grampus.tasks.reports.run_warnings import append_line, append_warning
 from grampus.tasks.startup.import_variables import IMPORT_REPORT
+from grampus.tasks.startup.own_layer import LAYER, layer_variables, place_of
 from grampus.tasks.tracking import mlflow_launch
 from grampus.tasks.tracking.mlflow_launch import SECRETS_VARIABLE
 from grampus.worker.cache.task_cache import TaskCache
@@ -62,6 +63,7 @@ from grampus.worker.staging.booked.process import BookedProcesses
 from grampus.worker.staging.environment import api_environment, endpoint_environment
 from grampus.worker.staging.environments.dependencies import NONE, Dependencies
 from grampus.worker.staging.environments.images.image_launch import prepare_in_image
+from grampus.worker.staging.environments.layers import data_variables
 from grampus.worker.staging.environments.project_python import python_warning
 from grampus.worker.staging.launching.http_forks import http_libraries
 from grampus.worker.staging.launching.import_reports import ImportReports
@@ -133,6 +135,7 @@ class LaunchSteps:
         # Each step with its condition. A later wrapper runs outside an earlier one.
         steps: tuple[tuple[object, _Step], ...] = (
             (True, self._add_release),
+            (staged.layer, self._add_layer),
             (invocation.checkpoints, self._add_checkpoints),
             (invocation.api, self._add_api),
             (True, self._add_spark),
@@ -228,6 +231,13 @@ class LaunchSteps:
     def _add_release(self, attempt: _Attempt, process: Process) -> Process:
         process.env.update(kept_release.variables())
         return process
+
+    def _add_layer(self, attempt: _Attempt, process: Process) -> Process:
+        env = data_variables((attempt.staged.dependencies or NONE).python) | process.env
+        env[LAYER] = attempt.staged.layer
+        if isinstance(attempt.task.action, Shell):  # Python tasks with any layer share forks.
+            env |= layer_variables(env, attempt.task.env)
+        return replace(process, env=env)
 
     def _add_checkpoints(self, attempt: _Attempt, process: Process) -> Process:
         path = self.checkpoints.path(attempt.invocation.checkpoints)
@@ -383,6 +393,8 @@ class LaunchSteps:
         staged = attempt.staged
         assert staged.miss is not None
         given = list(map(os.path.dirname, staged.secret_files.values()))
+        if staged.layer:
+            given.append(place_of(staged.layer))
         if self.team is not None:
             given.append(str(self.team.inputs))
         process = self.cache.watch(

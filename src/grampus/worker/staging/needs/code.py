@@ -11,10 +11,12 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from grampus.domain.definition.file_dates import FileDates
-from grampus.domain.workflow import Python
+from grampus.domain.workbench import is_interpreter
+from grampus.domain.workflow import Python, Shell
 from grampus.errors import Refused
 from grampus.protocol import Invocation
 from grampus.tasks.launch import TaskFailure, plan
+from grampus.tasks.startup.own_layer import is_empty
 from grampus.worker.cache.surroundings import surroundings_of
 from grampus.worker.cache.task_cache import Hit, Miss
 from grampus.worker.cache.team_paths import same_everywhere
@@ -112,6 +114,10 @@ class Code(Need):
             staged.touched = folders.touched(staged.folder)
             staged.has_written = staged.touched != frozenset()
             self._shows_habit = ended.cause == "exit" and self._bundle is not None
+            if self._shows_habit and staged.layer and not is_empty(staged.layer):
+                # A shared module may have kept `sys.executable`, which is the worker's there.
+                folders.record(staged.source, staged.function, has_written=True)
+                self._shows_habit = False
         if staged.module is not None and staged.unpacked is not None:
             self.has_more = not staged.unpacked.check_now(EVER)
         if staged.folder_record.worker_paths and ended.exit == 0:
@@ -264,6 +270,40 @@ class CachedResult(Need):
             mask=str if staged.masks is None else staged.masks.mask_text,
         )
         return replace(read, cache=use)
+
+
+class OwnPackages(Need):
+    """The layer that takes what the attempt installs. Notebooks make their own."""
+
+    #: The Python behind it.
+    _python = ""
+
+    @staticmethod
+    def applies(invocation: Invocation) -> bool:
+        try:
+            task = plan(invocation.spec).task
+        except TaskFailure:
+            return False  # The attempt will fail with this error.
+        if task.image is not None or is_interpreter(invocation.workflow):
+            return False
+        return isinstance(task.action, Shell | Python)
+
+    def take_now(self) -> bool:
+        if not self.staged.layer:
+            self._python = (self.staged.dependencies or NONE).python
+            self.staged.layer = self.stores.layers.take(self._python)
+        return True
+
+    async def take(self, deadline: Deadline) -> None:
+        self.take_now()
+
+    def release(self) -> None:
+        staged = self.staged
+        layer, staged.layer = staged.layer, ""
+        if layer and staged.slot is None:  # As in `Code`.
+            made = plan(self.invocation.spec)
+            is_shared = made.is_shared or made.shares_run
+            self.stores.layers.release(layer, self._python, may_be_held=is_shared)
 
 
 async def unpack(need: Need, bundle: str, since: Since) -> CheckedTree:

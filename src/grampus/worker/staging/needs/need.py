@@ -25,6 +25,7 @@ from grampus.worker.staging.bundles import Bundles
 from grampus.worker.staging.checks.sealed_folder import SealedFolder
 from grampus.worker.staging.datasets.lending import DatasetLending
 from grampus.worker.staging.environments.dependencies import SharedFolders
+from grampus.worker.staging.environments.layers import Layers
 from grampus.worker.staging.mlflow_port import MlflowPort
 from grampus.worker.staging.needed_blobs import NeededBlob, NeededBlobs
 from grampus.worker.staging.staged_attempt import StagedAttempt
@@ -61,6 +62,7 @@ class Stores:
 
     def __post_init__(self) -> None:
         self.blobs = NeededBlobs(self.transfer, self.shared.set_waiting)
+        self.layers = Layers(self.work_folders.next_path)
         self.tracking = AttemptTracking(self.folder, self.team, self.view)
         self.cache = TaskCache(
             self.folder, self.transfer, self.tracking.folder_of, self.view, self.tracking.records_of
