@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from msgspec import Struct
 
 from grampus.domain.definition.import_path import import_path
+from grampus.domain.definition.python_lines import PYTHON
 from grampus.domain.definition.requirements import OPTIONS, canonical_lines
 from grampus.domain.workflow import Notebook, Shell, Task
 
@@ -65,7 +66,7 @@ def _pinned(requires: Sequence[str], resolutions: Sequence[Resolution]) -> tuple
     installer, and so is the build, such as `+cpu`."""
     lines = []
     for name in resolutions[0] if resolutions else ():
-        if not all(name in each for each in resolutions):
+        if name == PYTHON or not all(name in each for each in resolutions):
             continue
         found = {(each[name][0].partition("+")[0], each[name][1]) for each in resolutions}
         version, commit = found.pop()
@@ -73,6 +74,8 @@ def _pinned(requires: Sequence[str], resolutions: Sequence[Resolution]) -> tuple
         if found or not line:
             return ()
         lines.append(line)
+    # Only the workers whose own Python didn't fit have recorded one.
+    lines += sorted({f"{PYTHON}=={each[PYTHON][0]}" for each in resolutions if PYTHON in each})[:1]
     options = [line for line in requires if line.partition(" ")[0] in OPTIONS]
     return canonical_lines([*options, *lines]) if lines else ()
 

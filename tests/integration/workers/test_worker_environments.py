@@ -18,6 +18,7 @@ import pytest
 
 from grampus.clock import SystemClock
 from grampus.domain.definition.requirements import canonical_lines
+from grampus.system import python_request
 from grampus.tasks.installer.variables import installer_environment
 from grampus.worker.staging.environment import task_environment
 from grampus.worker.staging.environments import environments as environments_module
@@ -224,3 +225,19 @@ def test_a_wheel_may_be_signed_and_use_a_stronger_hash(tmp_path: Path) -> None:
     for text, faults in (("song", []), ("bark", ["whale.py"])):
         (tmp_path / "whale.py").write_text(text)
         assert list(_find_faults(info)) == faults
+
+
+def test_uv_finds_the_python_that_a_list_asks_for(tmp_path, monkeypatch):
+    monkeypatch.setattr(python_request, "THIS_PYTHON", "3.0.0")  # Now this one is another.
+    version = "{}.{}".format(*sys.version_info)
+    requires = canonical_lines([f"python>={version}", "--constraint python==3.99"])
+    monkeypatch.setenv("UV_PYTHON_DOWNLOADS", "never")
+    environments = made(tmp_path)
+    asyncio.run(environments.make(requires, None))
+    subprocess.run([environments.acquire(requires).python, "-c", "import grampus"], check=True)
+
+
+def test_a_missing_python_is_named_with_the_ways_to_get_it(tmp_path, monkeypatch):
+    monkeypatch.setenv("UV_PYTHON_DOWNLOADS", "never")
+    with pytest.raises(EnvironmentFailed, match=r"Python ==3\.99\.\*.*PATH.*INSTALL_MIRROR.*image"):
+        asyncio.run(made(tmp_path).make(["python==3.99"], None))

@@ -83,6 +83,27 @@ def test_all_that_uv_reads_must_be_sent(tmp_path, missing):
         with_checkout(task, found)
 
 
+@pytest.mark.parametrize(
+    ("files", "python", "requires"),
+    [
+        ({}, None, ["python>=3.12"]),
+        ({".python-version": "3.13"}, None, ["python>=3.12", "--constraint python==3.13.*"]),
+        ({"uv.lock": ""}, None, ["uv.lock"]),
+        ({"uv.lock": ""}, "3.13", ["uv.lock", "python==3.13"]),
+        ({}, ">=3.9,<3.11", ["python>=3.9,<3.11"]),
+    ],
+)
+def test_the_python_of_a_job(tmp_path, files, python, requires):
+    files = {"pyproject.toml": '[project]\nrequires-python = ">=3.12"', **files}
+    assert with_packages({}, sent(tmp_path, files), "python", python)[0]["requires"] == requires
+
+
+@pytest.mark.parametrize(("task", "python"), [({}, "python3"), ({"image": "ubuntu"}, "3.13")])
+def test_a_python_that_no_worker_could_provide_is_refused(tmp_path, task, python):
+    with pytest.raises(UsageError, match="--python"):
+        with_packages(task, sent(tmp_path, {}), "python", python)
+
+
 def test_local_paths_and_versions_leave_out_grampus_and_the_project():
     sources = 'tool.uv.sources = {grampus = {path = "g"}, b = {path = "../b"}, c = {git = "c"}}'
     read = {"pyproject.toml": sources.encode(), "uv.lock": LOCKED.encode()}.get

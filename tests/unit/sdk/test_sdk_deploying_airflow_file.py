@@ -144,7 +144,7 @@ def test_a_worker_with_too_new_a_python_uses_another(
     packages = packages_of(file, tmp_path, [])
     write_files(tmp_path, {name: data.decode() for name, data in packages.files.items()})
     monkeypatch.setattr(other_python, "sys", SimpleNamespace(version_info=python))
-    assert other_python.other_python(packages.requires, tmp_path) == expected
+    assert "".join(other_python.other_pythons(packages.requires, tmp_path)) == expected
 
 
 def test_a_locked_airflow_2_gets_an_older_python_too(tmp_path, monkeypatch):
@@ -155,7 +155,7 @@ def test_a_locked_airflow_2_gets_an_older_python_too(tmp_path, monkeypatch):
     assert "./uv.lock" in packages.requires
     write_files(tmp_path, {GENERATED: packages.files[GENERATED].decode()})
     monkeypatch.setattr(other_python, "sys", SimpleNamespace(version_info=(3, 13)))
-    assert other_python.other_python(packages.requires, tmp_path) == ">=3.11,<3.13"
+    assert "".join(other_python.other_pythons(packages.requires, tmp_path)) == ">=3.11,<3.13"
 
 
 def test_a_freeze_is_installed_as_it_is(tmp_path):
@@ -336,7 +336,7 @@ def test_a_project_chooses_its_python(tmp_path, monkeypatch, written, wanted):
     packages = packages_of(file, tmp_path, [])
     write_files(tmp_path, {GENERATED: packages.files[GENERATED].decode()})
     monkeypatch.setattr(other_python, "sys", SimpleNamespace(version_info=(3, 11)))
-    assert other_python.other_python(packages.requires, tmp_path) == wanted
+    assert "".join(other_python.other_pythons(packages.requires, tmp_path)) == wanted
     assert file.interpreter is None
 
 

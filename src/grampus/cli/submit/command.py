@@ -85,6 +85,10 @@ def submit(
     requires: Annotated[
         Texts, _option("FILE", "Install a requirements file, or a package such as torch==2.5.")
     ] = None,
+    python: Annotated[
+        Text,
+        _option("VERSION", "Such as 3.13 (default: a Python that fits the project)."),
+    ] = None,
     image: Annotated[Text, _option("NAME", "Run in this container image.")] = None,
     mount: Annotated[
         Texts, _option("PATH[:ro]", "A path of the worker that is visible in the image.")
@@ -219,7 +223,7 @@ def submit(
         task = definition.with_kept_files(task, "10G" if max_kept is None else max_kept)
     root = sent_files.choose_folder(folder, no_folder, has_patterns=bool(include or exclude))
     sent = sent_files.select(root, include or [], exclude or [])
-    task, remarks = job_project.with_packages(task, sent, command[0])
+    task, remarks = job_project.with_packages(task, sent, command[0], python)
     with connect() as client:
         if name and earlier and name.startswith("job_"):
             if name != definition.job_name(client, root):

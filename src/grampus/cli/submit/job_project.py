@@ -3,6 +3,7 @@ the commit."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -18,21 +19,56 @@ from grampus.domain.definition.project_lines import (
     is_itself,
     project_line,
 )
+from grampus.domain.definition.python_lines import PYTHON, is_python_line, without_python
+from grampus.domain.definition.requirements import CONSTRAINT
 from grampus.domain.workflow import Shell, Task
 from grampus.errors import UsageError
 from grampus.sdk.checkout.file_rule import FileRule
 from grampus.sdk.checkout.git import read_checkout
 from grampus.sdk.tracing.uv_projects import is_package, local_paths, reader_of, workspace_lock
 from grampus.system.portable import normal_name
+from grampus.system.python_request import pinned_python, required_python
 
 
 def with_packages(
-    task: Mapping[str, Any], sent: SentFiles, program: str
+    task: Mapping[str, Any], sent: SentFiles, program: str, python: str | None = None
 ) -> tuple[dict[str, Any], list[str]]:
-    """Returns the fields of the task with the project in `requires`, and notes for the user."""
-    if sent.folder is None or "image" in task:
-        return dict(task), []
-    requires, notes = list(task.get("requires", ())), []
+    """Returns the fields of the task with the project and its Python in `requires`, and notes for
+    the user. `python` is the value of --python."""
+    given = task.get("requires", ())
+    pythons = [_python_line(python)] if python else list(filter(is_python_line, given))
+    requires, notes = without_python(given), []
+    if "image" in task and python:
+        raise UsageError("an image has its own Python: remove --python or --image")
+    if sent.folder is not None and "image" not in task:
+        requires, notes = _with_project(requires, sent, program)
+        if not pythons and program != "uv":
+            pythons = _python_of_project(requires, sent)
+    lines = [*requires, *pythons]
+    return {**task, "requires": lines} if lines else dict(task), notes
+
+
+def _python_line(versions: str) -> str:
+    if not re.fullmatch(r"(([<>]=?|[=!~]=)?3\.\d+(\.(\d+|\*))?(,(?=[<>=!~])|$))+", versions):
+        raise UsageError(f"--python {versions}: write a version such as 3.13, or '>=3.12'")
+    return f"{PYTHON}=={versions}" if versions[0].isdigit() else PYTHON + versions
+
+
+def _python_of_project(requires: Sequence[str], sent: SentFiles) -> list[str]:
+    """A worker that installs the project reads these files itself."""
+    assert sent.folder is not None
+    is_installed = any(project_line(f"./{normal_name(name)}") for name in requires)
+    if is_installed or PYPROJECT not in sent.sizes or not (wanted := required_python(sent.folder)):
+        return []
+    pinned = pinned_python(sent.folder)
+    return [PYTHON + wanted, f"{CONSTRAINT} {PYTHON}{pinned}"] if pinned else [PYTHON + wanted]
+
+
+def _with_project(
+    requires: list[str], sent: SentFiles, program: str
+) -> tuple[list[str], list[str]]:
+    assert sent.folder is not None
+    notes = []
     if not requires and program != "uv" and PYPROJECT in sent.sizes:
         if LOCK in sent.sizes:
             requires = [LOCK]
@@ -51,7 +87,7 @@ def with_packages(
             requires.append(ITSELF)
     elif requires and not named and LOCK in sent.sizes:
         notes.append(f"{LOCK} isn't used: to install it too, add --requires {LOCK}")
-    return {**task, "requires": requires} if requires else dict(task), notes
+    return requires, notes
 
 
 def with_checkout(task: Task, sent: SentFiles) -> Task:

@@ -26,6 +26,7 @@ from grampus.sdk.tracing.uv_projects import (
     local_paths,
 )
 from grampus.system.portable import normal_name
+from grampus.system.python_request import PIN_FILE
 
 
 class Digests:
@@ -67,6 +68,7 @@ def _digest(archive: zipfile.ZipFile, path: str) -> str:
             return archive.read(folder + name) if folder + name in names else b""
 
         paths = [normal_name(folder + name) for name in (*PROJECT_FILES, *local_paths(read))]
+        paths += [PIN_FILE, folder + PIN_FILE]
         if not read(LOCK) and b"workspace" in read(PYPROJECT):
             paths = ["."]  # Only a lock file lists the folders of the members.
         if not read(LOCK) and has_dynamic_dependencies(read):

@@ -6,6 +6,7 @@ files, examples and names.
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
@@ -15,6 +16,7 @@ from msgspec.structs import replace
 
 from grampus.domain.column_types import Kind
 from grampus.domain.definition.canonical_forms import index_first
+from grampus.domain.definition.python_lines import PYTHON, PYTHON_VARIABLE
 from grampus.domain.definition.requirements import canonical_lines
 from grampus.domain.huggingface import ADAPTER_CONFIG
 from grampus.domain.model import FOLDER_FORMATS, NEEDS_PROGRAM, ModelFormat, Signature, Tensor
@@ -31,7 +33,7 @@ from grampus.sdk.models.formats.file_example import (
 )
 from grampus.sdk.models.formats.huggingface_folder import from_huggingface
 from grampus.sdk.models.formats.mlflow_folder import MLMODEL
-from grampus.sdk.models.formats.model_packages import unknown_modules
+from grampus.sdk.models.formats.model_packages import unknown_modules, with_python
 from grampus.sdk.models.formats.reader import (
     from_callable,
     from_mlflow,
@@ -132,6 +134,8 @@ def prepare(
         if is_guarded:
             raise InvalidInput([Problem(gap)])
         found = replace(found, notes=(*found.notes, f"warning: {gap}"))
+    if found.format is not ModelFormat.ONNX:  # It is only data, which the worker's runtime opens.
+        found = replace(found, requires=with_python(found.requires, _made_with(made_by)))
     if is_media_file(example):
         example, names = read_media_file(Path(str(example)), found, names), ()
     if is_table:
@@ -202,6 +206,14 @@ def _check_replaceable(model: PreparedModel, names: tuple[str, ...]) -> None:
         raise InvalidInput(
             [Problem(text, display(source), None, "replaceable", ", ".join(unknown), allowed)]
         )
+
+
+def _made_with(task: TaskCode | None) -> tuple[str, ...]:
+    """Returns requirements that name the Python, if a task needed another one than its worker's."""
+    if task is not None:
+        return task.setup.requires
+    version = os.environ.get(PYTHON_VARIABLE)
+    return (f"{PYTHON}=={version}",) if version else ()
 
 
 def _checked(requires: Iterable[str]) -> tuple[str, ...]:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
 
+from grampus.domain.definition.python_lines import python_versions
 from grampus.sdk.models.formats.code_files import own_module_files
 from grampus.sdk.models.formats.mlflow_folder import MlflowModel
 from grampus.sdk.models.formats.named_modules import (
@@ -59,13 +60,15 @@ def _top_module(path: str) -> str:
     return path.partition("/")[0].removesuffix(".py")
 
 
-def python_note(model: MlflowModel) -> str:
-    """Returns a warning if another minor version of Python has saved the model, else ""."""
+def python_notes(model: MlflowModel, requires: Sequence[str]) -> list[str]:
+    """Returns a warning if another minor version of Python has saved the model."""
+    if python_versions(requires):
+        return []
     own = f"{sys.version_info.major}.{sys.version_info.minor}"
     if not model.python or model.python.split(".")[:2] == own.split("."):
-        return ""
-    return (
+        return []
+    return [
         f"it was saved with Python {model.python}, and this is Python {own}. Workers open it with"
-        " their own Python, and pickled code can fail in another minor version: if it does, save"
-        " the model again with the workers' version"
-    )
+        " their own Python, and pickled code can fail in another minor version: if it does, add"
+        f" python=={'.'.join(model.python.split('.')[:2])} to its requirements"
+    ]

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 
 from grampus.domain.definition.canonical_forms import canonical_name
+from grampus.domain.definition.python_lines import is_python_line
 from grampus.domain.definition.requirements import canonical_lines
 
 #: Modules that are taken for packages even if no list names them, since others require them.
@@ -48,6 +49,17 @@ def with_working_pyarrow(lines: Sequence[str]) -> Sequence[str]:
     if is_closed or "pyarrow" in map(_name, lines) or not any(map(_NUMPY_1.match, lines)):
         return lines
     return canonical_lines([*lines, "pyarrow<26"])
+
+
+def with_python(lines: Sequence[str], made_with: Sequence[str]) -> tuple[str, ...]:
+    """Adds the Python that a model was `made_with`, unless its list names one. Another Python can't
+    use the worker's NumPy and pyarrow for serving and scoring, so it adds those too."""
+    found = [*filter(is_python_line, lines)] or [*filter(is_python_line, made_with)]
+    if not found:
+        return tuple(lines)
+    lines = with_working_pyarrow(lines)
+    lent = [name for name in ("numpy", "pyarrow") if name not in map(_name, lines)]
+    return canonical_lines([*lines, *found, *lent])
 
 
 def is_package(module: str, requires: Iterable[str]) -> bool:

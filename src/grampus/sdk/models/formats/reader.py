@@ -24,7 +24,7 @@ from grampus.sdk.models.formats.examples import EXAMPLE_PATH, translate_mlflow_e
 from grampus.sdk.models.formats.mlflow_code import (
     missing_modules,
     missing_modules_of_task,
-    python_note,
+    python_notes,
 )
 from grampus.sdk.models.formats.mlflow_folder import MLMODEL, check_inner_folder, read_mlmodel
 from grampus.sdk.models.formats.model_packages import with_pins
@@ -101,7 +101,7 @@ def from_mlflow(folder: Path, modules: Path | TaskCode) -> PreparedModel:
             files[example] = SourceFile(example, request, len(request))
     return PreparedModel(
         ModelFormat.MLFLOW, tuple(files.values()), MLMODEL, read_signature(model.signature),
-        requires, example, notes=tuple(filter(None, (*map(str, notes), python_note(model)))),
+        requires, example, notes=(*map(str, notes), *python_notes(model, requires)),
         doubts=Doubts(types="" if specs else _NO_SIGNATURE), gaps=gaps,
     )  # fmt: skip
 

@@ -26,6 +26,7 @@ from grampus.domain.definition.project_lines import (
     BUILT_MODULES,
     has_project,
 )
+from grampus.domain.definition.python_lines import PYTHON, without_python
 from grampus.domain.definition.requirements import CONSTRAINT, local_path
 from grampus.errors import GrampusError
 from grampus.system.uv_program import find_uv
@@ -34,12 +35,14 @@ from grampus.tasks.installer.process import MAX_INSTALL_S, bound_to_parent
 from grampus.tasks.launch import PythonEnvironment
 from grampus.worker.process.confined_command import confined
 from grampus.worker.staging.environments.frozen_pins import frozen_overrides
-from grampus.worker.staging.environments.other_python import RUNNER_PACKAGES, other_python
+from grampus.worker.staging.environments.other_python import describe_missing, other_pythons
 from grampus.worker.staging.environments.pin_files import (
     compiled_pins,
     constraints,
     hashed_requirements,
+    installed_pins,
     pinned_urls,
+    python_pins,
 )
 from grampus.worker.staging.environments.project_build import (
     mirror_steps,
@@ -52,6 +55,8 @@ log = logging.getLogger("grampus.worker")
 
 #: The first version of pip that can install into another environment.
 _PIP_FOR_OTHERS = (22, 3)
+#: Of Python 3, for Grampus itself.
+_OLDEST_MINOR = 11
 _LOG, _LIST, _PINS, _URLS = "install.log", "requirements.txt", "pins.txt", "urls.txt"
 _RESOLVED = "resolved.txt"
 _FROZEN = "frozen.txt"
@@ -73,7 +78,7 @@ class EnvironmentFailed(GrampusError):
 class _Steps(NamedTuple):
     """The commands that make an environment, and their variables."""
 
-    #: These create it, and install what lock files name.
+    #: These create it, and install what lock files name. The first lacks uv's `--python`.
     first: list[list[str]]
     #: Installs everything else. Empty if there is nothing else.
     install: list[str]
@@ -95,24 +100,21 @@ class Build:
         #: The arguments that let the pins of a freeze override what packages require.
         self._frozen: list[str] = []
 
-    async def create(self) -> None:
-        """Creates the environment with the packages of lock files. Call it first."""
-        folder, requires = self._folder, self._requires
-        if other := await asyncio.to_thread(other_python, requires, self._source):
-            requires = [*requires, *RUNNER_PACKAGES]
+    async def create(self, pins: Pins | None = None) -> None:
+        """Creates the environment with the packages of lock files, in the Python of the `pins`.
+        Call it first."""
+        folder, requires = self._folder, without_python(self._requires)
+        pinned = [f"{PYTHON}=={pin.version}" for pin in pins or () if pin.name == PYTHON]
+        others = await asyncio.to_thread(other_pythons, [*self._requires, *pinned], self._source)
         listed = await asyncio.to_thread(_write_list, folder, requires, self._source)
-        self._steps = await asyncio.to_thread(_steps, folder, listed, requires, self._env, other)
+        self._steps = await asyncio.to_thread(_steps, folder, listed, requires, self._env)
         if frozen := await asyncio.to_thread(frozen_overrides, requires, self._source):
             self._frozen = self._file_options("override", self._write(_FROZEN, frozen))
         create, *syncs = self._steps.first
-        try:
-            await self._run(create)
-        except EnvironmentFailed as error:
-            if not other:
-                raise
-            text = f"your DAGs need Python {other}, which uv can't find or download"
-            fix = "install one on your workers, in their PATH"
-            raise EnvironmentFailed(f"{text}: {fix}", error.log) from None
+        if others:
+            await self._create_in_other(create, others)
+        else:
+            await self._run([*create, "--python", sys.executable] if self._steps.has_uv else create)
         try:
             for step in self._steps.mirror:
                 await self._run(step)
@@ -121,6 +123,18 @@ class Build:
             log.info("the URLs of uv.lock are used in place of the worker's index: %s", error)
         for step in syncs:
             await self._run(step)
+
+    async def _create_in_other(self, create: list[str], choices: list[str]) -> None:
+        if not self._steps.has_uv:
+            text = f"this worker needs uv to get Python {choices[-1]}: run `pip install uv`"
+            raise EnvironmentFailed(text)
+        for versions in choices:
+            try:
+                return await self._run([*create, f"--python={versions}"])
+            except EnvironmentFailed as error:
+                output = error.log
+        reason = await asyncio.to_thread(find_reason, output)
+        raise EnvironmentFailed(describe_missing(versions, reason).strip(), output)
 
     async def resolve(self, is_refresh: bool, preferred: Pins = ()) -> Pins | None:
         """Returns what `install` would install, or None if only installing can tell: with pip, and
@@ -138,17 +152,39 @@ class Build:
             # Overrides come last, because packages that aren't frozen then get their newest
             # versions, even if those need later versions of the frozen ones.
             lines = await self._compile(*options, *self._frozen)
-        return checked_pins(compiled_pins(lines))
+        return checked_pins([*compiled_pins(lines), *python_pins(self._folder)])
 
     async def install(self, pins: Pins | None, is_refresh: bool = False) -> None:
+        pins = tuple(pin for pin in pins or () if pin.name != PYTHON)
         if self._steps.install and pins:
             await self._install_pinned(pins)
         elif self._steps.install:
             refresh = self._refresh() if is_refresh else []
             await self._run([*self._steps.install, *self._frozen, *refresh])
+        if python_pins(self._folder) and runs_grampus(self._folder):
+            await self._add_compiled_packages()
         await asyncio.to_thread(shutil.rmtree, self._folder / "sources", True)
         if self._source is not None and has_project(self._requires):
             await asyncio.to_thread(_mark_built_modules, self._folder, self._source)
+
+    async def _add_compiled_packages(self) -> None:
+        """Some packages that the worker lends only work in its own Python. Their builds for this
+        one go behind the environment's own packages, so they don't affect its versions."""
+        from grampus.worker.staging.environments.worker_packages import compiled_packages
+
+        target, uv = self._folder.absolute() / "compiled", self._steps.first[0][:3]
+        install = [*uv, "pip", "install", "--python", interpreter(self._folder), "--no-deps"]
+        lines = await asyncio.to_thread(compiled_packages)
+        own = {pin.name for pin in await asyncio.to_thread(list, installed_pins(self._folder))}
+        missing = [line for name, line in lines.items() if name not in own]
+        # Commands need none of them, and most functions only msgspec.
+        for wanted in (missing, ["msgspec"]) if missing else ():
+            try:
+                await self._run([*install, "--only-binary=:all:", f"--target={target}", *wanted])
+                break
+            except EnvironmentFailed as error:
+                log.warning("an environment lacks packages that Grampus needs: %s", error)
+        (_site_of(self._folder) / "grampus_compiled.pth").write_text(f"{target}\n")
 
     async def _install_pinned(self, pins: Pins) -> None:
         """Pins are added to the list, so that its options and a project's sources still apply."""
@@ -248,9 +284,21 @@ def interpreter(folder: Path) -> str:
     return str(folder / "bin" / "python")
 
 
+def _site_of(folder: Path) -> Path:
+    (site,) = (folder / "lib").glob("python*/site-packages")
+    return site
+
+
+def runs_grampus(folder: Path) -> bool:
+    """Returns False if the environment's Python is too old. It can still run commands."""
+    return all(int(pin.version.partition(".")[2]) >= _OLDEST_MINOR for pin in python_pins(folder))
+
+
 def connect(folder: Path, packages: str) -> None:
     """Lets the environment import from `packages`, after its own packages. Raises OSError."""
-    (site,) = (folder / "lib").glob("python*/site-packages")
+    if not runs_grampus(folder):
+        return
+    site = _site_of(folder)
     link = site / "grampus_worker.pth"
     with suppress(FileNotFoundError):
         if link.read_text() == f"{packages}\n":
@@ -317,10 +365,7 @@ def find_installer(path: str | None) -> str:
     return "ensurepip" if find_spec("ensurepip") else ""
 
 
-def _steps(
-    folder: Path, listed: Path, requires: Sequence[str], env: Mapping[str, str], other: str
-) -> _Steps:
-    """`other` has the versions of Python to choose from, if the worker's own doesn't fit."""
+def _steps(folder: Path, listed: Path, requires: Sequence[str], env: Mapping[str, str]) -> _Steps:
     # Imported here, because few workers need it and it takes a part of their start.
     from grampus.tasks.installer.installer_settings import SITE_CONFIG, for_uv, has_own_index
 
@@ -335,14 +380,7 @@ def _steps(
         start = next((each for each in folder.parents if (each / "uv.toml").is_file()), "/")
         run = [uv, "--project", str(start)]
         # `folder` exists already, with the list.
-        create = [
-            *run,
-            "venv",
-            "--allow-existing",
-            "--python",
-            other or sys.executable,
-            str(folder),
-        ]
+        create = [*run, "venv", "--allow-existing", str(folder)]
         install = ["pip", "install", "--python", python, *more, f"--requirement={listed}"]
         if not has_project(requires):
             return _Steps([create], [*run, *install], env, has_uv=True)

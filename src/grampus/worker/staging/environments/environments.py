@@ -58,7 +58,7 @@ FAILURE_MS = 10_000
 REMEMBERED_MS = 60_000
 
 T = TypeVar("T")
-#: Fills a new environment, and returns its pins.
+#: Creates and fills a new environment, and returns its pins.
 _Fill = Callable[[Build, Path], Awaitable[Pins | None]]
 
 
@@ -231,6 +231,7 @@ class Environments:
         OSError."""
 
         async def fill(build: Build, folder: Path) -> Pins | None:
+            await build.create(pins)
             await build.install(pins)
             return pins
 
@@ -251,6 +252,7 @@ class Environments:
         with the same `label` share one installation, and its failure."""
 
         async def fill(build: Build, folder: Path) -> Pins:
+            await build.create()
             pins = await build.resolve(is_refresh, preferred)
             if pins is None:
                 await build.install(preferred or None, is_refresh)
@@ -351,7 +353,6 @@ class Environments:
             before = await asyncio.to_thread(self._wheels.list)
             build = Build(folder, requires, source, self._env)
             try:
-                await build.create()
                 pins = await fill(build, folder)
             except EnvironmentFailed as error:
                 is_last = tries == _MAX_TRIES - 1

@@ -21,7 +21,9 @@ from functools import cache, partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from grampus.domain.definition.canonical_forms import canonical_name
+from grampus.domain.definition.python_lines import python_versions, without_python
 from grampus.domain.definition.requirements import CONSTRAINT
+from grampus.system.python_request import fits
 from grampus.system.side_work import log_failure
 
 if TYPE_CHECKING:
@@ -109,7 +111,9 @@ def used_versions(requires: Sequence[str], find: _Find) -> dict[str, str] | None
 
     What only this machine can have is left out: Grampus, packages that came from no index, and
     labels of builds such as `+cpu`."""
-    versions = {}
+    if not fits(python_versions(requires)):
+        return None
+    requires, versions = without_python(requires), {}
 
     def record(name: str) -> _Package | None:
         found = find(name)

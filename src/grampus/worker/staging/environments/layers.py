@@ -18,10 +18,12 @@ from functools import lru_cache
 from pathlib import Path
 
 from grampus.domain.definition.project_lines import BUILT_MODULES
+from grampus.domain.definition.python_lines import PYTHON_VARIABLE
 from grampus.system.file_times import UNMODIFIED_MTIME_NS
 from grampus.tasks.installer.layer import Base, create_venv, make_layer
 from grampus.tasks.startup.own_layer import LOCK, changing_folders, is_empty, place_of
 from grampus.worker.process.file_tree import remove
+from grampus.worker.staging.environments.pin_files import python_pins
 
 #: How many unused layers are kept, for all environments together.
 MAX_IDLE = 256
@@ -92,10 +94,16 @@ class Layers:
 
 
 @lru_cache(maxsize=64)
-def data_variables(python: str) -> dict[str, str]:
-    """Jupyter's libraries look for templates and kernels below `sys.prefix`."""
-    data = Path(python).parents[1] / "share" / "jupyter"
-    return {"JUPYTER_PATH": str(data)} if data.is_dir() else {}
+def base_variables(python: str) -> dict[str, str]:
+    """Returns the variables that describe the Python behind a layer."""
+    prefix = Path(python).parents[1]
+    found = {}
+    if python != sys.executable and (pins := python_pins(prefix)):
+        found[PYTHON_VARIABLE] = pins[0].version
+    # Jupyter's libraries look for templates and kernels below `sys.prefix`.
+    if (data := prefix / "share" / "jupyter").is_dir():
+        found["JUPYTER_PATH"] = str(data)
+    return found
 
 
 def _add_launchers(place: Path, programs: str) -> None:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import json
 import re
+import sys
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from grampus.domain.definition.canonical_forms import canonical_name
 from grampus.domain.definition.pins import Pin, Pins
+from grampus.domain.definition.python_lines import PYTHON
 
 _REQUIREMENT = re.compile(
     r"(?P<name>\w[\w.-]*)(?P<extras>\[[^\]]*\])?(?:===?(?P<version>[^\s;]+)| @ (?P<url>\S+))"
@@ -34,6 +36,7 @@ def installed_pins(environment: Path) -> Iterator[Pin]:
     """Reads what an environment contains. Raises OSError and ValueError."""
     from importlib.metadata import PathDistribution  # Its import would slow every worker's start.
 
+    yield from python_pins(environment)
     for folder in environment.glob("lib/python*/site-packages/*.dist-info"):
         package = PathDistribution(folder)
         origin = json.loads(package.read_text("direct_url.json") or "{}")
@@ -41,6 +44,13 @@ def installed_pins(environment: Path) -> Iterator[Pin]:
             yield Pin(canonical_name(package.name), commit=origin["vcs_info"]["commit_id"])
         elif not origin.get("url", "").startswith("file:"):
             yield Pin(canonical_name(package.name), package.version)
+
+
+def python_pins(environment: Path) -> list[Pin]:
+    """Returns the minor version of an environment's Python, unless the worker has the same."""
+    found = (re.fullmatch(r"python(\d+\.\d+)t?", each.name) for each in environment.glob("lib/*"))
+    own = "{}.{}".format(*sys.version_info)
+    return [Pin(PYTHON, each[1]) for each in found if each and each[1] != own]
 
 
 def constraints(pins: Pins, *, checks_hashes: bool) -> list[str]:

@@ -5,9 +5,10 @@ from __future__ import annotations
 from functools import lru_cache
 from pathlib import Path
 
+from grampus.domain.definition.python_lines import is_python_line
 from grampus.domain.workflow import Notebook, Python, Task
 from grampus.system.python_request import THIS_PYTHON, unmet_pin, unmet_requirement
-from grampus.worker.staging.environments.other_python import other_python
+from grampus.worker.staging.environments.other_python import other_pythons
 
 
 def python_warning(task: Task, bundle: str) -> str:
@@ -16,11 +17,13 @@ def python_warning(task: Task, bundle: str) -> str:
     if not uses_python or task.image or task.python:
         return ""
     warning = _warning(bundle)
-    if not warning or other_python(task.requires, Path(bundle)):
+    if not warning or any(map(is_python_line, task.requires)):
+        return ""
+    if other_pythons(task.requires, Path(bundle)):
         return ""
     if task.airflow:
         return f"{warning}: set `python` in airflow.yaml to that version"
-    return f"{warning}: start the worker with that version, or use a container image"
+    return f"{warning}: to get that version, add it to `requires`, as in python==3.13"
 
 
 @lru_cache(maxsize=64)

@@ -14,6 +14,7 @@ import re
 import shutil
 import sys
 from importlib import metadata
+from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 
 from grampus.system import kept_release
@@ -54,6 +55,17 @@ def package_paths(purpose: str = "") -> dict[str, str]:
         for name, path in _top_level(distribution):
             paths.setdefault(name, path)
     return paths
+
+
+def compiled_packages() -> dict[str, str]:
+    """Returns the requirement for each package of tasks and kernels that only works in this version
+    of Python, by name."""
+    return {
+        _parse(each.name)[0]: f"{each.name}=={each.version}"
+        for each in _closure(_ROOTS["kernel"])
+        if any(path.name.endswith(EXTENSION_SUFFIXES[0]) for path in each.files or ())
+        and not each.read_text("direct_url.json")
+    }
 
 
 def _closure(roots: tuple[str, ...]) -> list[metadata.Distribution]:

@@ -63,7 +63,7 @@ from grampus.worker.staging.booked.process import BookedProcesses
 from grampus.worker.staging.environment import api_environment, endpoint_environment
 from grampus.worker.staging.environments.dependencies import NONE, Dependencies
 from grampus.worker.staging.environments.images.image_launch import prepare_in_image
-from grampus.worker.staging.environments.layers import data_variables
+from grampus.worker.staging.environments.layers import base_variables
 from grampus.worker.staging.environments.project_python import python_warning
 from grampus.worker.staging.launching.http_forks import http_libraries
 from grampus.worker.staging.launching.import_reports import ImportReports
@@ -233,7 +233,7 @@ class LaunchSteps:
         return process
 
     def _add_layer(self, attempt: _Attempt, process: Process) -> Process:
-        env = data_variables((attempt.staged.dependencies or NONE).python) | process.env
+        env = base_variables((attempt.staged.dependencies or NONE).python) | process.env
         env[LAYER] = attempt.staged.layer
         if isinstance(attempt.task.action, Shell):  # Python tasks with any layer share forks.
             env |= layer_variables(env, attempt.task.env)
