@@ -14,7 +14,7 @@ _FRAME = re.compile(r'(?P<indent> [ |]*)File "(?P<file>.*)", line \d+')
 _LIBRARY = re.compile(r"/lib(64)?/python[\d.]*t?/|[/\\](site|dist)-packages[/\\]|^<|\.p(x[di]|yx)$")
 _LIBRARY_NAME = re.compile(r".*/(?:python[\d.]*t?|site-packages|dist-packages)/(\w+)")
 #: The folder in which a worker has put the project. Without it, a path is the one in the checkout.
-_WORKERS_COPY = re.compile(r'(?<=File ")[^"]*/copies/[0-9a-f]{16}/[^/"]+/')
+_WORKERS_COPY = re.compile(r'(?<=File ")[^"]*/copies/[0-9a-f]{16}/(\d+\.job/a/b/)?[^/"]+/')
 
 
 class Entry(NamedTuple):

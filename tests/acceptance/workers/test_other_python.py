@@ -95,7 +95,8 @@ def test_a_locked_project_is_trained_served_and_scored_in_its_python(tmp_path, m
         (scored,) = (tmp_path / "out").glob("*.csv")
         assert scored.read_text().split()[-1].endswith(str(MINOR))
 
-        run("model", "serve", "minor/1")
+        ground.write("course/minor.yaml", "service: minor\nmodel: minor/1\n")
+        run("service", "apply", "minor.yaml", "--wait")
         assert str(MINOR) in str(client.models.predict("minor", {"X": [[1.0]]}))
 
         tasks = {"where": {"python": "steps:where", "requires": ["uv.lock"]}}

@@ -37,7 +37,7 @@ def with_packages(
     the user. `python` is the value of --python."""
     given = task.get("requires", ())
     pythons = [_python_line(python)] if python else list(filter(is_python_line, given))
-    requires, notes = without_python(given), []
+    requires, notes = without_python(given), list[str]()
     if "image" in task and python:
         raise UsageError("an image has its own Python: remove --python or --image")
     if sent.folder is not None and "image" not in task:

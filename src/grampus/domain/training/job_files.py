@@ -9,6 +9,10 @@ from collections.abc import Mapping
 MAX_KEPT = "_GRAMPUS_MAX_KEPT"
 #: Among the kept files, the checkpoints are in this folder.
 CHECKPOINTS = "_checkpoints"
+#: Among the kept files, this folder stands for `..`.
+PARENT = "_parent"
+#: In an attempt that follows another: what a login says about the files of that one.
+EARLIER_VARIABLE = "GRAMPUS_EARLIER_FILES"
 #: The name of a job's only task.
 JOB_TASK = "job"
 

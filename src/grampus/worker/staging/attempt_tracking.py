@@ -18,6 +18,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from grampus.domain.datasets.options import uses_of
 from grampus.domain.run import EXPIRED_FILES, Value, describe_expired
 from grampus.domain.templates.references import FILES_INPUT
 from grampus.domain.tracking.metric_lines import StreamReader
@@ -151,7 +152,9 @@ class AttemptTracking:
                 checkpoints = os.path.realpath(as_seen(self._view, f"/{checkpoints}"))
             own = "" if task.files else folder
             datasets = tuple(folders_of(task).values())
-            job = JobFiles(limit, own, checkpoints, task.preemptible is not None, datasets)
+            writes = tuple(folders_of(task)[use.key] for use in uses_of(task) if use.is_write)
+            is_preemptible = task.preemptible is not None
+            job = JobFiles(limit, own, checkpoints, is_preemptible, datasets, writes, folder)
             (root / _JOB).write_bytes(msgspec.json.encode(job))
         (root / _RECORD).write_bytes(msgspec.json.encode(sources))
 
@@ -170,6 +173,11 @@ class AttemptTracking:
     def held_folder(self, stem: str) -> str:
         """Returns where the working directory of an attempt stays if its files can't be kept."""
         return f"{self._held}/{stem}.files"
+
+    def hold(self, stem: str, folder: str) -> None:
+        """Moves an attempt's working directory to `held_folder`. Raises OSError."""
+        os.makedirs(os.path.dirname(held := self.held_folder(stem)), 0o700, exist_ok=True)
+        os.rename(folder, held)
 
     def recorded_folder(self, stem: str) -> str:
         """Returns the working directory from which an attempt keeps files; "" if its `cwd` is not
@@ -202,6 +210,7 @@ class AttemptTracking:
         was_stopped: bool,
         bundle: str,
         unlisted: Sequence[Extra] = (),
+        has_failed: bool = False,
     ) -> tuple[str | None, int, Packed]:
         """Stores the files of an ended attempt as a blob of this machine. Returns its hash, or None
         without files, its size and its contents. Raises OSError and DecodeError."""
@@ -211,7 +220,7 @@ class AttemptTracking:
         inherited = str(self.folder_of(stem) / _EARLIER)
         patterns = [pattern for source in sources for pattern in source.patterns]
         earlier = Source(inherited, patterns, is_expected=False, is_earlier=True)
-        extras, too_large = self._job_files(root, inherited, blobs, was_stopped, bundle)
+        extras, too_large = self._job_files(root, inherited, blobs, was_stopped, bundle, has_failed)
         path = root / _ARCHIVE
         path.unlink(missing_ok=True)  # One that an earlier process has left may be a blob.
         try:
@@ -234,12 +243,19 @@ class AttemptTracking:
             path.unlink(missing_ok=True)
 
     def _job_files(
-        self, root: Path, earlier: str, blobs: LocalBlobStore, was_stopped: bool, bundle: str
+        self,
+        root: Path,
+        earlier: str,
+        blobs: LocalBlobStore,
+        was_stopped: bool,
+        bundle: str,
+        has_failed: bool,
     ) -> tuple[list[Extra], list[LeftOut]]:
         if not (root / _JOB).exists():
             return [], []
         job = msgspec.json.decode((root / _JOB).read_bytes(), type=JobFiles)
-        extras, left_out = job.select(earlier, was_stopped, bundle)
+        failed_since = (root / _JOB).stat().st_ctime_ns if has_failed else None
+        extras, left_out = job.select(earlier, was_stopped, bundle, failed_since)
         try:
             blobs.require_spare(sum(each.status.st_size for each in extras))
         except OSError:

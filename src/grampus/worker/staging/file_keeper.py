@@ -184,7 +184,7 @@ class FileKeeper:
             try:
                 blob, size, packed = self._tracking.keep_files(
                     staged.stem, staged.masks, blobs, self._ended.cause == "end", staged.source,
-                    self._unlisted,
+                    self._unlisted, not self._has_succeeded,
                 )  # fmt: skip
             except (OSError, msgspec.DecodeError) as error:
                 if may_repeat and isinstance(error, OSError) and error.errno in FULL_DISK:
@@ -297,8 +297,7 @@ class FileKeeper:
     def _hold(self) -> str:
         """Saves the folder from being deleted, and returns where it is."""
         try:
-            os.makedirs(os.path.dirname(self._held), 0o700, exist_ok=True)
-            os.rename(self._folder.path, self._held)
+            self._tracking.hold(self._staged.stem, self._folder.path)
         except OSError:
             self._staged.folder = None  # Then it isn't released.
             return f"{self._folder.path}, until the worker restarts"

@@ -10,11 +10,13 @@ from msgspec import Struct
 
 from grampus.domain.credential_files import find_credentials
 from grampus.domain.scalars.size import describe_size
-from grampus.domain.training.job_files import CHECKPOINTS
+from grampus.domain.training.job_files import CHECKPOINTS, PARENT
 from grampus.tasks.kinds.shell import SCRIPT_FILE
 from grampus.tasks.tracking.file_archive import MAX_FILES, Extra, LeftOut, withhold
 from grampus.tasks.tracking.mlflow_launch import is_model_link
 from grampus.worker.process.file_tree import written_files
+from grampus.worker.process.isolation.walls import is_within
+from grampus.worker.staging.work_folders import entries_beside
 
 
 class JobFiles(Struct, frozen=True):
@@ -26,16 +28,24 @@ class JobFiles(Struct, frozen=True):
     is_preemptible: bool
     #: The folders of its datasets, relative to `folder`.
     datasets: tuple[str, ...] = ()
+    #: Those that it writes, and its own folder even if `folder` is "".
+    writes: tuple[str, ...] = ()
+    work: str = ""
 
     def select(
-        self, earlier: str, was_stopped: bool, bundle: str
+        self, earlier: str, was_stopped: bool, bundle: str, failed_since: int | None = None
     ) -> tuple[list[Extra], list[LeftOut]]:
         """Returns the files that fit, and the others. `earlier` is the folder with the files of
         earlier attempts, and `bundle` has those that were sent. Small files come first, and then
-        the newest checkpoints."""
+        the newest checkpoints. `failed_since` is the start of an attempt that has failed, in ns."""
         withheld = set[str]()
         inherited = _describe(earlier, _all_files(earlier), withheld) if self.folder else []
         written = _describe(self.folder, _written(self.folder, bundle, self.datasets), withheld)
+        written += self._beside(withheld)
+        if failed_since is None:  # Then the datasets have all that counts.
+            inherited = [x for x in inherited if not any(is_within(x.name, f) for f in self.writes)]
+        else:
+            written += _describe(self.work, self._undone(failed_since), withheld)
         own = {each.name: each for each in (*inherited, *written)}
         wanted = [each for name, each in own.items() if not _is_reserved(name)]
         wanted.sort(key=lambda each: each.status.st_size)
@@ -49,12 +59,33 @@ class JobFiles(Struct, frozen=True):
             if each.status.st_size <= room:
                 chosen.append(each)
                 room -= each.status.st_size
+            elif each.name.startswith(f"{PARENT}/"):  # They don't stay on the worker.
+                left_out.append(LeftOut(each.name, f"{limit}. Or submit from the folder above"))
             elif _is_reserved(each.name):
                 reason = f"{limit}. The checkpoints are still on its worker, in {self.checkpoints}"
                 left_out.append(LeftOut(each.name, reason, "skipped"))
             else:
                 left_out.append(LeftOut(each.name, limit, "skipped"))
         return chosen, left_out
+
+    def _beside(self, withheld: set[str]) -> Iterator[Extra]:
+        """Yields what it has written above its folder."""
+        for entry in entries_beside(self.work):
+            parent = os.path.dirname(entry)
+            is_folder = os.path.isdir(entry) and not os.path.islink(entry)
+            paths = _written(entry, "", ()) if is_folder else [entry]
+            above = os.path.relpath(parent, self.work).replace("..", PARENT)
+            for each in _describe(parent, paths, withheld):
+                yield each._replace(name=f"{above}/{each.name}")
+
+    def _undone(self, since: int) -> Iterator[str]:
+        """Yields what it has written to datasets, which don't take that from a failed attempt."""
+        for path in (x for folder in self.writes for x in _all_files(f"{self.work}/{folder}")):
+            with suppress(OSError):
+                status = os.lstat(path)
+                # The dataset may have been copied in the same tick of the clock, with older dates.
+                if status.st_ctime_ns > since or status.st_mtime_ns >= since:
+                    yield path
 
 
 def _is_reserved(name: str) -> bool:

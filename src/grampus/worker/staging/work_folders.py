@@ -6,6 +6,9 @@ modified (see `checks`) is reused by the next attempt, because one `mkdir` and o
 attempt make a large fan-out clearly slower. The copy of a large bundle is repaired where an attempt
 has changed it.
 
+Scripts also write to paths such as `../models`, so a job's folder lies *apart*: below three empty
+folders of its own.
+
 Attempts of an earlier process of the worker may still use its folders. They are removed when the
 last of these attempts is over.
 """
@@ -35,6 +38,23 @@ log = logging.getLogger("grampus.worker")
 MAX_IDLE = 32
 #: Used in place of a bundle for empty folders.
 _NO_BUNDLE = ""
+#: What follows the number of a folder that lies apart, before the number is repeated.
+_APART = ".job/a/b"
+
+
+def own_top(path: str) -> str:
+    """Returns the highest folder that only the attempt with this working directory has."""
+    parent = os.path.dirname(path)
+    return parent.removesuffix("/a/b") if parent.endswith(_APART) else path
+
+
+def entries_beside(path: str) -> Iterator[str]:
+    """Yields what an attempt has put into the folders of its own above its working directory."""
+    top = own_top(path)
+    while path != top:
+        path, name = os.path.split(path)
+        with suppress(OSError):
+            yield from (f"{path}/{each}" for each in os.listdir(path) if each != name)
 
 
 class WorkFolders:
@@ -63,9 +83,9 @@ class WorkFolders:
             if path.name not in kept:
                 self._start_task(_remove(str(path)))
 
-    def take_now(self, bundle: str, since: Since) -> str | None:
+    def take_now(self, bundle: str, since: Since, is_apart: bool = False) -> str | None:
         """Returns an unused copy of the bundle; None if one has to be made or read first."""
-        for path in self._idle_copies(bundle):
+        for path in self._idle_copies(bundle, is_apart):
             is_right = self._trees[path].check_now(since)
             if is_right is not None:
                 del self._idle[path]
@@ -74,29 +94,29 @@ class WorkFolders:
                 self._discard_changed(path)
         return None
 
-    def take_empty(self) -> str:
+    def take_empty(self, is_apart: bool = False) -> str:
         """Returns an empty folder. Raises OSError."""
-        path = self.take_now(_NO_BUNDLE, EVER)
+        path = self.take_now(_NO_BUNDLE, EVER, is_apart)
         if path is None:
-            path = self.next_path()
+            path = self.next_path(is_apart)
             os.mkdir(path, 0o700)
             os.utime(path, ns=(UNMODIFIED_MTIME_NS, UNMODIFIED_MTIME_NS))
             self._trees[path] = CheckedTree(path, Contents())
             self._trees[path].check(EVER)
         return path
 
-    async def take(self, bundle: CheckedTree, since: Since) -> str:
+    async def take(self, bundle: CheckedTree, since: Since, is_apart: bool = False) -> str:
         """Returns a copy of the bundle. Raises OSError, and TreeModified if the bundle itself was
         modified."""
-        if path := self.take_now(bundle.path, since):
+        if path := self.take_now(bundle.path, since, is_apart):
             return path
-        while path := next(iter(self._idle_copies(bundle.path)), None):
+        while path := next(iter(self._idle_copies(bundle.path, is_apart)), None):
             del self._idle[path]
             with self._discarded_on_error(path):
                 if await asyncio.to_thread(self._trees[path].check, since):
                     return path
             self._discard_changed(path)
-        path = self.next_path()
+        path = self.next_path(is_apart)
         self._trees[path] = CheckedTree(path, bundle.contents)
         with self._discarded_on_error(path):
             await asyncio.to_thread(self._trees[path].copy_from, bundle)
@@ -110,17 +130,21 @@ class WorkFolders:
     async def _drop(self, path: str) -> None:
         if self._idle.pop(path, None) is not None:
             self._trees.pop(path).close()
-            await _remove(path)
+            await _remove(own_top(path))
 
-    def _idle_copies(self, bundle: str) -> list[str]:
-        return [path for path, source in reversed(self._idle.items()) if source == bundle]
+    def _idle_copies(self, bundle: str, is_apart: bool) -> list[str]:
+        copies = (path for path, source in reversed(self._idle.items()) if source == bundle)
+        return [path for path in copies if (own_top(path) != path) == is_apart]
 
-    def next_path(self) -> str:
+    def next_path(self, is_apart: bool = False) -> str:
         """Returns the path for the next folder. Raises OSError."""
         # The sticky bit tells it from a folder that a task has created (`stray_writes.py`).
         self._current.mkdir(mode=0o1700, parents=True, exist_ok=True)
         self._count += 1
-        return f"{self._current}/{self._count}"
+        if not is_apart:
+            return f"{self._current}/{self._count}"
+        os.makedirs(parent := f"{self._current}/{self._count}{_APART}", 0o700)
+        return f"{parent}/{self._count}"
 
     def excuse_move(self, path: str) -> None:
         """See `CheckedTree.excuse_move`."""
@@ -164,7 +188,7 @@ class WorkFolders:
                 self._history.record(bundle, function, has_written)
 
     def _recycle(self, path: str, bundle: str, is_right: bool) -> None:
-        if is_right:
+        if is_right and not any(entries_beside(path)):
             self._idle[path] = bundle
             if len(self._idle) <= MAX_IDLE:
                 return
@@ -187,7 +211,7 @@ class WorkFolders:
 
     def _discard(self, path: str) -> None:
         self._trees.pop(path).close()
-        self._start_task(_remove(path))
+        self._start_task(_remove(own_top(path)))
 
     def _start_task(self, removal: Coroutine[Any, Any, None]) -> None:
         task = asyncio.get_running_loop().create_task(removal)

@@ -17,6 +17,7 @@ from pathlib import Path
 
 import msgspec
 
+from grampus.domain.training.job_files import EARLIER_VARIABLE
 from grampus.errors import Refused
 from grampus.protocol.visits import SshLogin
 from grampus.system.syscalls import memfd_create
@@ -83,6 +84,7 @@ def session_script(env: dict[str, str], folder: str, shell: list[str]) -> str:
         *exports,
         f"cd {shlex.quote(folder)} || exit",
         f'[ -z "$SSH_ORIGINAL_COMMAND" ] || exec {shlex.join(shell)} -c "$SSH_ORIGINAL_COMMAND"',
+        f'[ -z "${EARLIER_VARIABLE}" ] || echo "${EARLIER_VARIABLE}" >&2',
         f"PS1={shlex.quote(prompt)} HISTFILE= exec {shlex.join(shell)}\n",
     ])  # fmt: skip
 

@@ -31,6 +31,7 @@ from grampus.domain.definition.requirements import CONSTRAINT, local_path
 from grampus.errors import GrampusError
 from grampus.system.uv_program import find_uv
 from grampus.tasks.installer.installer_output import find_reason, read_log
+from grampus.tasks.installer.layer import SITE_CONFIG
 from grampus.tasks.installer.process import MAX_INSTALL_S, bound_to_parent
 from grampus.tasks.launch import PythonEnvironment
 from grampus.worker.process.confined_command import confined
@@ -367,7 +368,7 @@ def find_installer(path: str | None) -> str:
 
 def _steps(folder: Path, listed: Path, requires: Sequence[str], env: Mapping[str, str]) -> _Steps:
     # Imported here, because few workers need it and it takes a part of their start.
-    from grampus.tasks.installer.installer_settings import SITE_CONFIG, for_uv, has_own_index
+    from grampus.tasks.installer.installer_settings import for_uv, has_own_index
 
     python, own = interpreter(folder), [sys.executable, "-m"]
     if uv := find_uv(env.get("PATH")):

@@ -30,7 +30,7 @@ from grampus.domain.tracking.mlflow_address import (
 from grampus.domain.training.checkpoint_paths import RESUMED_VARIABLE
 from grampus.domain.training.engines import ENGINE_SECRET
 from grampus.domain.training.images import read_mount
-from grampus.domain.training.job_files import JOB_TASK, max_kept
+from grampus.domain.training.job_files import EARLIER_VARIABLE, JOB_TASK, max_kept
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
 from grampus.domain.training.outcome import FIRST_RUN
 from grampus.domain.workflow import Http, Notebook, Python, Score, Shell, Task
@@ -148,6 +148,7 @@ class LaunchSteps:
             (task.engine, self._add_engine),
             (staged.home, self._add_home),
             (task.files or task.mlflow or max_kept(task.env), self._keep_files),
+            (max_kept(task.env) and invocation.attempt > 1, self._name_earlier_files),
             (task.mlflow, self._add_mlflow),
             (staged.miss, self._add_cache_watcher),
             (invocation.has_mlflow and not task.mlflow, self._offer_mlflow),
@@ -370,6 +371,15 @@ class LaunchSteps:
         )  # fmt: skip
         if attempt.invocation.splits_files:
             self.tracking.allow_split(staged.stem)
+        return process
+
+    def _name_earlier_files(self, attempt: _Attempt, process: Process) -> Process:
+        run, task = attempt.invocation.run, attempt.invocation.task
+        process.env[EARLIER_VARIABLE] = (
+            "This job has restarted with the files that you submitted. To get your earlier edits,"
+            f" run: grampus run files {run} {task} --to DIR. If they aren't there, look on its last"
+            f" worker, in {self.tracking.held_folder(f'{run}/{task}.*')}"
+        )
         return process
 
     def _add_mlflow(self, attempt: _Attempt, process: Process) -> Process:

@@ -6,11 +6,13 @@ import asyncio
 import os
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from grampus.domain.definition.file_dates import FileDates
+from grampus.domain.training.job_files import JOB_TASK
 from grampus.domain.workbench import is_interpreter
 from grampus.domain.workflow import Python, Shell
 from grampus.errors import Refused
@@ -49,17 +51,18 @@ class Code(Need):
     _shows_habit = False
     #: For a gang's member that has succeeded: when it started, in wall ms.
     _member_since: int | None = None
+    _has_ended = False
 
     def take_now(self) -> bool:
         staged, folders = self.staged, self.stores.work_folders
         if not (bundle := self.invocation.dated_bundle):
-            staged.folder = staged.folder or folders.take_empty()
+            staged.folder = staged.folder or folders.take_empty(self._is_job())
             return True
         since = since_for_bundle(self.invocation, staged.since)
         staged.unpacked = self.stores.bundles.acquire(bundle, since)
         if staged.unpacked is not None:
             self._hold(bundle)
-            staged.folder = folders.take_now(staged.unpacked.path, staged.since)
+            staged.folder = folders.take_now(staged.unpacked.path, staged.since, self._is_job())
         return staged.folder is not None
 
     async def take(self, deadline: Deadline) -> None:
@@ -67,19 +70,23 @@ class Code(Need):
         if staged.folder is not None:
             return
         if not (bundle := self.invocation.dated_bundle):
-            staged.folder = folders.take_empty()
+            staged.folder = folders.take_empty(self._is_job())
             return
         if staged.unpacked is None:
             since = since_for_bundle(self.invocation, staged.since)
             staged.unpacked = await unpack(self, bundle, since)
             self._hold(bundle)
         try:
-            staged.folder = await folders.take(staged.unpacked, staged.since)
+            staged.folder = await folders.take(staged.unpacked, staged.since, self._is_job())
         except (TreeModified, FileNotFoundError):  # The bundle has changed since its check.
             staged.since = Since.at(time.monotonic())
             staged.unpacked = await unpack(self, bundle, staged.since)
             self._hold(bundle)
-            staged.folder = await folders.take(staged.unpacked, staged.since)
+            staged.folder = await folders.take(staged.unpacked, staged.since, self._is_job())
+
+    def _is_job(self) -> bool:
+        invocation = self.invocation
+        return invocation.holds_leftovers and invocation.task.partition(".")[0] == JOB_TASK
 
     def _hold(self, bundle: str) -> None:
         """Call it after adding a user to the bundle. An attempt counts only once."""
@@ -99,7 +106,7 @@ class Code(Need):
 
     def on_ended(self, ended: Ended) -> None:
         """Finds out whether the attempt has written into its working directory."""
-        staged, folders = self.staged, self.stores.work_folders
+        staged, folders, self._has_ended = self.staged, self.stores.work_folders, True
         if staged.folder_record is None:
             return
         path = staged.folder_record.path
@@ -148,6 +155,11 @@ class Code(Need):
     def release(self) -> None:
         staged = self.staged
         folder, staged.folder = staged.folder, None
+        is_lost = not self._has_ended and (staged.slot is not None or staged.invocation is None)
+        record = staged.folder_record
+        if is_lost and record is not None and record.is_job and not staged.has_secrets:
+            with suppress(OSError):  # Somebody may have worked there over SSH.
+                self.stores.tracking.hold(staged.stem, record.path)
         # If the warden died, the attempt may still be writing: its slot is set because its end
         # was never reported. Its folder then stays until the next start.
         if folder is not None and staged.slot is None:

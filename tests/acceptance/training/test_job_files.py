@@ -1,0 +1,72 @@
+"""A job's files are its own, and don't vanish."""
+
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from grampus.worker.visits.sshd import session_script
+from tests.support.processes.node import Ground, until
+
+
+@pytest.fixture(scope="module")
+def ground(tmp_path_factory):
+    ground = Ground(tmp_path_factory.mktemp("node"))
+    (ground.folder / "src").mkdir()
+    ground.write("src/train.sh", "")
+    with ground.up():
+        yield ground
+
+
+def submit(ground, *options, command):
+    folder = ("--folder", str(ground.folder / "src"))
+    return ground.cli("submit", *folder, *options, "--", "sh", "-c", command)
+
+
+def kept(ground, task="job"):
+    target = ground.folder / f"kept-{os.urandom(4).hex()}"
+    ground.cli("run", "files", "last", task, "--to", str(target))
+    return {str(x.relative_to(target)): x.read_text() for x in target.rglob("*") if x.is_file()}
+
+
+def test_each_trial_keeps_what_it_writes_above_its_folder(ground):
+    command = "mkdir ../models && printf {C} >../models/model && printf {C} >>../../log"
+    done = submit(ground, "--each", "C=0,1,2", "--max-parallel", "1", command=command)
+    assert done.returncode == 0, done.stderr
+    names = "_parent/models/model", "_parent/_parent/log"
+    assert kept(ground) == {f"{n}/{name}": str(n) for n in range(3) for name in names}
+
+    done = submit(ground, "--max-kept", "1K", command="head -c 2000 /dev/zero >../big")
+    assert done.returncode != 0
+    assert "submit from the folder above" in done.stderr
+
+
+def test_a_failed_job_keeps_what_it_wrote_to_a_dataset(ground):
+    writes = ("--writes", "weights=out")
+    assert submit(ground, *writes, command="printf 1 >out/old; printf 1 >log").returncode == 0
+    assert kept(ground) == {"log": "1"}
+    assert submit(ground, *writes, command="printf 2 >out/new; exit 3").returncode == 3
+    assert kept(ground) == {"out/new": "2"}
+    assert submit(ground, "--reads", "weights=in", command="ls in").stdout == "old\n"
+
+
+def test_a_login_says_where_the_edits_of_a_lost_attempt_are(tmp_path):
+    ground, note = Ground(tmp_path), tmp_path / "note"
+    command = f'echo "$GRAMPUS_ATTEMPT" >edit; printf "$GRAMPUS_EARLIER_FILES" >{note}; sleep 600'
+    node = ground.start()
+    try:
+        node.ready()
+        ground.wait_for_version()
+        assert ground.cli("submit", "--no-folder", "-d", "--", "sh", "-c", command).returncode == 0
+        until(note.exists)
+    finally:  # As in a power cut.
+        node.kill()
+        ground.kill_all()
+    with ground.up():
+        until(note.read_text)
+        script = session_script({"GRAMPUS_EARLIER_FILES": note.read_text()}, "/", ["true"])
+        said = subprocess.run(["sh", "-c", script], capture_output=True, text=True).stderr
+        assert "grampus run files" in said
+        held = Path(said.split()[-1])
+        until(lambda: [x.read_text() for x in held.parent.glob(f"{held.name}/edit")] == ["1\n"])
