@@ -480,6 +480,7 @@ class Worker:
         assert self._supervisor.warden is not None
         state = self._journal.state
         if state.instance != self._supervisor.warden.instance:
+            self._staged.hold_lost(state.launched.values())
             state = JournalState()
         name, group, slots = self._supervisor.identity
         self._core = WorkerCore(slots, state, name=name, group=group)

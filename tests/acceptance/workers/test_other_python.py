@@ -88,14 +88,14 @@ def test_a_locked_project_is_trained_served_and_scored_in_its_python(tmp_path, m
     with ground.up(), ground.client(timeout=600) as client:
         assert run("submit", "--", "python", "-c", TRAIN) == f"{MINOR}\n"
         run("model", "add", "minor", "model.joblib", "--from-run", "last")
-        assert f"python=={VERSION}" in run("model", "show", "minor/1")
+        assert f"python=={VERSION}" in run("model", "show", "minor@1")
 
         ground.write("course/rows.csv", "x\n1\n")
-        run("model", "score", "minor/1", "rows.csv", "--out", str(tmp_path / "out"), "--wait")
+        run("model", "score", "minor@1", "rows.csv", "--out", str(tmp_path / "out"), "--wait")
         (scored,) = (tmp_path / "out").glob("*.csv")
         assert scored.read_text().split()[-1].endswith(str(MINOR))
 
-        ground.write("course/minor.yaml", "service: minor\nmodel: minor/1\n")
+        ground.write("course/minor.yaml", "service: minor\nmodel: minor@1\n")
         run("service", "apply", "minor.yaml", "--wait")
         assert str(MINOR) in str(client.models.predict("minor", {"X": [[1.0]]}))
 

@@ -46,6 +46,7 @@ from grampus.tasks.tracking.file_archive import (
     pack,
 )
 from grampus.tasks.tracking.member_folders import join_folders
+from grampus.worker.core.journal_state import FolderRecord
 from grampus.worker.datasets.work_paths import folders_of
 from grampus.worker.output.metric_files import MetricFiles
 from grampus.worker.process.file_tree import remove
@@ -178,6 +179,12 @@ class AttemptTracking:
         """Moves an attempt's working directory to `held_folder`. Raises OSError."""
         os.makedirs(os.path.dirname(held := self.held_folder(stem)), 0o700, exist_ok=True)
         os.rename(folder, held)
+
+    def hold_lost(self, stem: str, folder: FolderRecord | None, *, has_secrets: bool) -> None:
+        """Somebody may have worked in a job over SSH. Files that may contain secrets don't stay."""
+        if folder is not None and folder.is_job and not has_secrets:
+            with suppress(OSError):
+                self.hold(stem, folder.path)
 
     def recorded_folder(self, stem: str) -> str:
         """Returns the working directory from which an attempt keeps files; "" if its `cwd` is not

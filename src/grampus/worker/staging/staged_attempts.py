@@ -12,7 +12,7 @@ import asyncio
 import os
 import sys
 import time
-from collections.abc import Callable, Collection, Coroutine, Mapping
+from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -157,6 +157,13 @@ class StagedAttempts:
         if record.secrets:
             self._area(staged).output.mask(staged, None)
         self._area(staged).preparation.adopt(staged, record)
+
+    def hold_lost(self, records: Iterable[Launched]) -> None:
+        """Saves the folders of jobs that have died with an earlier warden."""
+        for record in records:
+            with contained("saving the folder of a lost job"):
+                tracking = self._areas.open(record.team).preparation.tracking
+                tracking.hold_lost(record.stem, record.folder, has_secrets=record.secrets)
 
     def prepare(self, record: Launched, invocation: Invocation) -> None:
         """Prepares an attempt. The core gets `Prepared` or `PrepareFailed`."""

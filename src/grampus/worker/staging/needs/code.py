@@ -6,7 +6,6 @@ import asyncio
 import os
 import time
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -155,11 +154,9 @@ class Code(Need):
     def release(self) -> None:
         staged = self.staged
         folder, staged.folder = staged.folder, None
-        is_lost = not self._has_ended and (staged.slot is not None or staged.invocation is None)
-        record = staged.folder_record
-        if is_lost and record is not None and record.is_job and not staged.has_secrets:
-            with suppress(OSError):  # Somebody may have worked there over SSH.
-                self.stores.tracking.hold(staged.stem, record.path)
+        if not self._has_ended and (staged.slot is not None or staged.invocation is None):
+            tracking = self.stores.tracking
+            tracking.hold_lost(staged.stem, staged.folder_record, has_secrets=staged.has_secrets)
         # If the warden died, the attempt may still be writing: its slot is set because its end
         # was never reported. Its folder then stays until the next start.
         if folder is not None and staged.slot is None:
