@@ -59,7 +59,8 @@ table = Path(__file__).parent / "pair/table"
 table.touch(exist_ok=False)
 """
 RUN = "printenv COMMAND | sh"
-IN_ENVIRONMENT = f"cd $VIRTUAL_ENV/lib/*/site-packages/pair && {RUN}"
+#: The first path in this file is that of the shared environment's packages.
+IN_ENVIRONMENT = f"cd $(grep -o '/[[:alnum:]_./-]*' $GRAMPUS_LAYER/*.pth | head -1)/pair && {RUN}"
 WHEEL = "./whale-1.0-py3-none-any.whl"
 BESIDE = 'python: {call: "flow:beside_module", args: {command: "{{ params.command }}"}}'
 #: The tasks of a workflow whose task `t` runs a command in the folder.

@@ -85,7 +85,7 @@ def python() -> list:
 @workflow(requires=["msgspec=={version}"])
 def satisfied():
     python()
-    shell("python -c 'import sys; print(sys.prefix)'")
+    shell("python -c 'import msgspec; print(msgspec.__file__)'")
     notebook(file="prefix.ipynb")
 """
 SOUNDS = "import whale\n[whale.sound, whale.__file__]"
