@@ -87,7 +87,7 @@ def test_a_locked_project_is_trained_served_and_scored_in_its_python(tmp_path, m
 
     with ground.up(), ground.client(timeout=600) as client:
         assert run("submit", "--", "python", "-c", TRAIN) == f"{MINOR}\n"
-        run("model", "add", "minor", "model.joblib", "--from-run", "last")
+        run("model", "add", "minor", "model.joblib", "--from-run", "last", "--columns", "x")
         assert f"python=={VERSION}" in run("model", "show", "minor@1")
 
         ground.write("course/rows.csv", "x\n1\n")
@@ -97,7 +97,7 @@ def test_a_locked_project_is_trained_served_and_scored_in_its_python(tmp_path, m
 
         ground.write("course/minor.yaml", "service: minor\nmodel: minor@1\n")
         run("service", "apply", "minor.yaml", "--wait")
-        assert str(MINOR) in str(client.models.predict("minor", {"X": [[1.0]]}))
+        assert str(MINOR) in str(client.models.predict("minor", {"x": [1.0]}))
 
         tasks = {"where": {"python": "steps:where", "requires": ["uv.lock"]}}
         ground.write("course/flow.yaml", json.dumps({"workflow": "flow", "tasks": tasks}))

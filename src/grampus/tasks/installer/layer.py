@@ -26,6 +26,8 @@ _ADD = (
     "import os, site, sys; 'pip-build-env-' in os.environ.get('PYTHONPATH', '')"
     " or list(map(site.addsitedir, filter(lambda each: each not in sys.path, {!a})))\n"
 )
+#: From `python` to `python3`, to `python3.13`, and out of the environment.
+_MAX_LINKS = 3
 _NO_PIP = Path(__file__).with_name("missing_pip.py")
 
 
@@ -49,8 +51,12 @@ class Base(NamedTuple):
     @classmethod
     def of(cls, python: str) -> Self:
         """`python` is that of an environment which the worker has made. Raises OSError."""
-        for packages in Path(python).parents[1].glob("lib/python*/site-packages"):
-            return cls(os.path.realpath(python), [str(packages)], packages.parent.name)
+        program, programs = Path(python), Path(python).parent
+        for _ in range(_MAX_LINKS):  # `realpath` would spell it as a path in a team's folder.
+            if program.parent == programs:
+                program = programs / program.readlink()
+        for packages in programs.parent.glob("lib/python*/site-packages"):
+            return cls(str(program), [str(packages)], packages.parent.name)
         raise FileNotFoundError(f"the environment of {python} is gone")
 
     def site_in(self, place: Path) -> Path:

@@ -39,7 +39,7 @@ def enter_layer(declared: Container[str], *, is_shared: bool, is_same_python: bo
     """`is_same_python` is False in an interpreter that the task has named."""
     if is_shared and not _held:
         _held.append(os.environ[LAYER])
-        fcntl.flock(os.open(f"{place_of(_held[0])}/{LOCK}", os.O_RDWR), fcntl.LOCK_EX)
+        fcntl.flock(os.open(f"{place_of(_held[0])}/{LOCK}", os.O_RDONLY), fcntl.LOCK_SH)
     if _held:
         os.environ[LAYER] = _held[0]
     site = os.environ[LAYER]

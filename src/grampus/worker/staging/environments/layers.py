@@ -132,9 +132,9 @@ def _find_scripts(programs: str, changed_at: int) -> list[str]:
 
 
 def _is_held(site: str) -> bool:
-    with suppress(OSError), open(f"{place_of(site)}/{LOCK}", "rb", buffering=0) as file:
+    with suppress(OSError), open(f"{place_of(site)}/{LOCK}", "r+b", buffering=0) as file:
         try:
-            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             return True
     return False
