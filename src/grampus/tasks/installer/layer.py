@@ -82,7 +82,7 @@ def create_venv(place: Path, base: Base) -> None:
 
 def make_layer(place: Path, base: Base) -> None:
     """Makes a layer of the virtual environment in `place`, or updates one. Raises OSError."""
-    _write(base.site_in(place) / _LINK, _ADD.format([*base.sites, _link_pip(place)]))
+    _write(base.site_in(place) / _LINK, _ADD.format([*base.sites, _link_pip(place, base)]))
     python = shlex.quote(str(place / "bin" / "python"))
     for name in base.names("pip"):
         # Otherwise a shell finds that of the worker.
@@ -105,9 +105,10 @@ def has_text(path: Path, text: str) -> bool:
         return False
 
 
-def _link_pip(place: Path) -> str:
+def _link_pip(place: Path, base: Base) -> str:
     """Returns an entry of `sys.path` with pip, for the case that no other has one."""
-    found = find_spec("pip")
+    # The worker's pip may be too old or too new for another Python.
+    found = find_spec("pip") if base.site_in(place) == site_of(place) else None
     origin = found and found.origin
     tools = place / ("worker-pip" if origin else "no-pip")
     link = tools / ("pip" if origin else "pip/__main__.py")

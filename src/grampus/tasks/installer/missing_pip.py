@@ -1,4 +1,4 @@
-"""Runs as `python -m pip` in the environments of a worker that has no pip, as in a venv of uv.
+"""Runs as `python -m pip` in a layer that can't use the worker's pip, or whose worker has none.
 
 It uses the pip that comes with Python, else uv. It imports nothing of Grampus.
 """
