@@ -7,12 +7,12 @@ whose paths its modules may have kept.
 
 from __future__ import annotations
 
-import fcntl
 import os
 import sys
 from collections.abc import Container, Mapping
 
 from grampus.system.file_times import UNMODIFIED_MTIME_NS
+from grampus.system.portable import lock_file
 
 #: The variable with the layer's folder of packages.
 LAYER = "GRAMPUS_LAYER"
@@ -39,7 +39,7 @@ def enter_layer(declared: Container[str], *, is_shared: bool, is_same_python: bo
     """`is_same_python` is False in an interpreter that the task has named."""
     if is_shared and not _held:
         _held.append(os.environ[LAYER])
-        fcntl.flock(os.open(f"{place_of(_held[0])}/{LOCK}", os.O_RDONLY), fcntl.LOCK_SH)
+        lock_file(os.open(f"{place_of(_held[0])}/{LOCK}", os.O_RDONLY), is_shared=True)
     if _held:
         os.environ[LAYER] = _held[0]
     site = os.environ[LAYER]
