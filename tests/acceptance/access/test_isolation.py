@@ -307,7 +307,7 @@ def test_a_package_build_and_its_environment(teams):
     (package / "pyproject.toml").write_text(
         '[build-system]\nrequires = []\nbuild-backend = "backend"\nbackend-path = ["."]'
     )
-    script = "python -m rates && ! touch $(grep -o \"/[^']*/made/[^/]*\" $GRAMPUS_LAYER/*.pth)/new"
+    script = 'python -m rates && ! touch $(grep -o "/[^\']*/made/[^/]*" $GRAMPUS_LAYER/*.pth)/new'
     script += " && touch $GRAMPUS_LAYER/own.py && python -m own && pip -V"
     script += " && python -c 'import os, rates; os.stat(rates.__cached__)'"
     task = {"shell": script, "requires": ["./package"]}

@@ -13,15 +13,15 @@ from tests.support.samples.wheels import make_wheel
 
 SOUND = "python -c 'import whale; print(whale.sound)'"
 TASKS = """
-import subprocess, sys
+import subprocess
 from importlib.metadata import version
 
-UV = ["uv", "pip", "install", "-q", "--offline", "--python", sys.executable]
+UV = ["uv", "pip", "install", "-q", "--offline"]
 
 def look(wheel=""):
     if wheel:
         subprocess.run([*UV, wheel], check=True)
-    asked = [sys.executable, "-c", "import whale; print(whale.sound)"]
+    asked = ["python", "-c", "import whale; print(whale.sound)"]
     return [version("whale"), subprocess.check_output(asked, text=True).strip()]
 """
 

@@ -45,7 +45,6 @@ def enter_layer(declared: Container[str], *, is_shared: bool, is_same_python: bo
     site = os.environ[LAYER]
     os.environ.update(layer_variables(os.environ, declared))
     if is_same_python and site not in sys.path:
-        sys.executable = f"{place_of(site)}/bin/python"
         standard = (n for n, each in enumerate(sys.path, 1) if each.endswith("lib-dynload"))
         sys.path.insert(next(standard, 0), site)
 

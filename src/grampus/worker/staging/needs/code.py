@@ -17,7 +17,6 @@ from grampus.domain.workflow import Python, Shell
 from grampus.errors import Refused
 from grampus.protocol import Invocation
 from grampus.tasks.launch import TaskFailure, plan
-from grampus.tasks.startup.own_layer import is_empty
 from grampus.worker.cache.surroundings import surroundings_of
 from grampus.worker.cache.task_cache import Hit, Miss
 from grampus.worker.cache.team_paths import same_everywhere
@@ -120,10 +119,6 @@ class Code(Need):
             staged.touched = folders.touched(staged.folder)
             staged.has_written = staged.touched != frozenset()
             self._shows_habit = ended.cause == "exit" and self._bundle is not None
-            if self._shows_habit and staged.layer and not is_empty(staged.layer):
-                # A shared module may have kept `sys.executable`, which is the worker's there.
-                folders.record(staged.source, staged.function, has_written=True)
-                self._shows_habit = False
         if staged.module is not None and staged.unpacked is not None:
             self.has_more = not staged.unpacked.check_now(EVER)
         if staged.folder_record.worker_paths and ended.exit == 0:
