@@ -175,16 +175,12 @@ class AttemptTracking:
         """Returns where the working directory of an attempt stays if its files can't be kept."""
         return f"{self._held}/{stem}.files"
 
-    def hold(self, stem: str, folder: str) -> None:
-        """Moves an attempt's working directory to `held_folder`. Raises OSError."""
-        os.makedirs(os.path.dirname(held := self.held_folder(stem)), 0o700, exist_ok=True)
-        os.rename(folder, held)
-
     def hold_lost(self, stem: str, folder: FolderRecord | None, *, has_secrets: bool) -> None:
         """Somebody may have worked in a job over SSH. Files that may contain secrets don't stay."""
         if folder is not None and folder.is_job and not has_secrets:
             with suppress(OSError):
-                self.hold(stem, folder.path)
+                os.makedirs(os.path.dirname(held := self.held_folder(stem)), 0o700, exist_ok=True)
+                os.rename(folder.path, held)
 
     def recorded_folder(self, stem: str) -> str:
         """Returns the working directory from which an attempt keeps files; "" if its `cwd` is not

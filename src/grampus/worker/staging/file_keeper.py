@@ -297,7 +297,8 @@ class FileKeeper:
     def _hold(self) -> str:
         """Saves the folder from being deleted, and returns where it is."""
         try:
-            self._tracking.hold(self._staged.stem, self._folder.path)
+            os.makedirs(os.path.dirname(self._held), 0o700, exist_ok=True)
+            os.rename(self._folder.path, self._held)
         except OSError:
             self._staged.folder = None  # Then it isn't released.
             return f"{self._folder.path}, until the worker restarts"
