@@ -57,12 +57,12 @@ def read_variables(staged: StagedAttempt, pid: int, term: str) -> list[bytes]:
     if staged.invocation is not None and staged.process and staged.process.spec is not None:
         declared = plan(staged.invocation.spec).task.env
         env |= {name: text for name, text in declared.items() if not is_template(text)}
+    if LAYER in env:
+        env |= layer_variables(env)
     if "PATH" in env:
         # tmux starts login shells, whose start-up files may put another Python first.
         restore = f"PATH={shlex.quote(env['PATH'])}:$PATH; unset PROMPT_COMMAND"
         env.setdefault("PROMPT_COMMAND", f"if shopt -q login_shell; then {restore}; fi")
-    if LAYER in env:
-        env |= layer_variables(env)
     if term:
         prompt = staged.stem.partition("/")[2].rpartition(".")[0]
         env |= {"TERM": term, "PS1": f"{prompt}$ ", "HISTFILE": ""}
