@@ -94,6 +94,14 @@ class FolderRecord(Struct, frozen=True, array_like=True):
     is_job: bool = False
 
 
+class MlflowRecord(Struct, frozen=True, array_like=True):
+    """What the worker needs to pass an attempt's MLflow calls on. The credential ends with the
+    attempt, and gives less than the worker's own key in the same folder."""
+
+    workflow: str
+    credential: str
+
+
 class Launched(Struct, frozen=True, array_like=True, tag="launched"):
     """Attempt `n` is given to the warden. Contains all that a new process needs to continue it."""
 
@@ -119,6 +127,7 @@ class Launched(Struct, frozen=True, array_like=True, tag="launched"):
     warnings: tuple[str, ...] = ()
     team: str = ""
     transfers: Transfers | None = None
+    mlflow: MlflowRecord | None = None
 
     @property
     def stem(self) -> str:

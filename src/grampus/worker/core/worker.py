@@ -58,7 +58,7 @@ from grampus.worker.core.instructions import (
     SetTimer,
     StepOutput,
 )
-from grampus.worker.core.journal_state import JournalState, Launched, SessionEntry
+from grampus.worker.core.journal_state import JournalState, Launched, MlflowRecord, SessionEntry
 from grampus.worker.core.reconcile import Reconciler
 from grampus.worker.core.reports.outbox import split_into_messages
 from grampus.worker.core.slots import MAX_WITHOUT_SLOT, Slots
@@ -235,9 +235,11 @@ class WorkerCore:
         if n in attempts.seen or n in attempts.live:
             return
         work = assigned.invocation
+        api = work.api if work.has_mlflow else None
         record = Launched(
             n, assigned.slots, work.run, work.task, work.attempt, assigned.shell, work.dated_bundle,
             assigned.endpoint, secrets=bool(work.secrets), booked=assigned.booked, team=work.team,
+            mlflow=None if api is None else MlflowRecord(work.workflow, api.credential),
         )  # fmt: skip
         attempt = attempts.live[n] = Attempt(record, work, lease=assigned.lease)
         if assigned.endpoint is None:

@@ -1,17 +1,17 @@
 """A port on loopback that leads MLflow's client in any task to the cluster's experiments.
 
-A task that doesn't use MLflow only gets a variable. The port and its key stay the same after a
-restart, because attempts outlive the worker's process.
+A task that doesn't use MLflow only gets a variable. The port stays the same after a restart,
+because attempts outlive the worker's process.
 
-People print their tracking URI, so the login in it isn't the attempt's credential. It is that
-credential encrypted for one attempt, and is useless anywhere else.
+People print their tracking URI, so the login in it isn't the attempt's credential. It is a hash
+of that credential, and is useless anywhere else.
 """
 
 from __future__ import annotations
 
 import asyncio
 import hashlib
-import os
+import hmac
 import socket
 import threading
 from collections.abc import Callable
@@ -38,37 +38,25 @@ class MlflowPort:
         self.find: Callable[[int], StagedAttempt | None] = lambda n: None
         self.contact = ""
         self._listener: socket.socket | None = None
-        self._port, self._key = 0, b""
+        self._port = 0
         self._is_listening = asyncio.Event()
         self._room = threading.Semaphore(MAX_CONNECTIONS)
 
     def address_for(self, staged: StagedAttempt) -> str:
         """Returns the tracking URI of an attempt that has a credential. Raises OSError."""
-        assert staged.invocation is not None
-        assert staged.invocation.api is not None
         self._listen()
-        text = f"{staged.invocation.api.credential} {staged.invocation.workflow}"
-        sealed = self._crypt(staged.stem, text.encode()).hex()
-        return f"http://{TASK_USER}:{staged.n}-{sealed}@{_LOOPBACK}:{self._port}"
-
-    def _crypt(self, stem: str, data: bytes) -> bytes:
-        """No stem is used twice, so this is a one-time pad. The servers check the credential."""
-        pad = hashlib.shake_256(self._key + stem.encode()).digest(len(data))
-        return (int.from_bytes(data) ^ int.from_bytes(pad)).to_bytes(len(data))
+        return f"http://{TASK_USER}:{_password_of(staged)}@{_LOOPBACK}:{self._port}"
 
     def _listen(self) -> None:
         if self._listener is not None:
             return
         file = self._folder / "mlflow-port"
         try:
-            port, key = file.read_text().split()
-            self._key = bytes.fromhex(key)
-            listener = socket.create_server((_LOOPBACK, int(port)))
+            listener = socket.create_server((_LOOPBACK, int(file.read_text())))
         except (OSError, ValueError):
-            self._key, listener = os.urandom(32), socket.create_server((_LOOPBACK, 0))
+            listener = socket.create_server((_LOOPBACK, 0))
             with suppress(OSError):  # It only matters after a restart.
-                file.touch(0o600)
-                file.write_text(f"{listener.getsockname()[1]} {self._key.hex()}")
+                file.write_text(str(listener.getsockname()[1]))
         listener.setblocking(False)
         self._listener, self._port = listener, listener.getsockname()[1]
         self._is_listening.set()
@@ -108,15 +96,14 @@ class MlflowPort:
         from grampus.tasks.tracking.relay.servers import UNAVAILABLE, Servers
 
         try:
-            n, _, sealed = password.partition("-")
-            if (staged := self.find(int(n))) is None:
-                return None
-            credential, workflow = self._crypt(staged.stem, bytes.fromhex(sealed)).decode().split()
+            staged = self.find(int(password.partition("-")[0]))
         except ValueError:
             return None
-        run, _, name = staged.stem.partition("/")
-        if f".{run}." not in credential:
+        if staged is None or staged.mlflow is None:
             return None
+        if not (password.isascii() and hmac.compare_digest(password, _password_of(staged))):
+            return None
+        run, _, name = staged.stem.partition("/")
         urls = read_contact(self.contact).urls
         if staged.invocation is not None and staged.invocation.api is not None:
             urls = staged.invocation.api.servers
@@ -124,11 +111,16 @@ class MlflowPort:
             raise MlflowError(UNAVAILABLE, "TEMPORARILY_UNAVAILABLE", "the worker is starting")
         environ = {
             "GRAMPUS_API": ",".join(urls),
-            "GRAMPUS_API_CREDENTIAL": credential,
+            "GRAMPUS_API_CREDENTIAL": staged.mlflow.credential,
             "GRAMPUS_CA": str(self._authority or ""),
             CONTACT_VARIABLE: self.contact,
         }
         task, _, attempt = name.rpartition(".")
-        origin = {"run": run, "task": task, "workflow": workflow, "attempt": attempt}
+        origin = {"run": run, "task": task, "workflow": staged.mlflow.workflow, "attempt": attempt}
         tags = {f"grampus.{key}": text for key, text in origin.items()}
         return DirectRelay(Servers(environ), staged.masks, tags, staged.team_warnings.add)
+
+
+def _password_of(staged: StagedAttempt) -> str:
+    assert staged.mlflow is not None
+    return f"{staged.n}-{hashlib.sha256(staged.mlflow.credential.encode()).hexdigest()}"

@@ -12,7 +12,7 @@ from grampus.protocol import Invocation
 from grampus.tasks.launch import Process, plan
 from grampus.tasks.masking.masks import Masks
 from grampus.worker.cache.task_cache import Miss
-from grampus.worker.core.journal_state import FolderRecord
+from grampus.worker.core.journal_state import FolderRecord, MlflowRecord
 from grampus.worker.datasets.attempt_datasets import AttemptDatasets
 from grampus.worker.homes.shown_home import ShownHome
 from grampus.worker.output.logs import MAX_REPEATED_ATTEMPTS
@@ -83,6 +83,8 @@ class StagedAttempt(Struct):
     secret_files: dict[str, str] = {}
     #: How many bytes of metrics it has written; None until they are collected at its end.
     metrics: int | None = None
+    #: None unless it may use the worker's port for MLflow.
+    mlflow: MlflowRecord | None = None
     #: True if an earlier attempt has left it checkpoints.
     resumes: bool = False
     #: What the worker knows it has lost. That fails it, if it is guarded.

@@ -148,6 +148,7 @@ class StagedAttempts:
     def adopt(self, record: Launched) -> None:
         """Continues an attempt that an earlier process has launched."""
         staged = self._staged[record.n] = StagedAttempt(record.n, None, record.stem, record.shell)
+        staged.mlflow = record.mlflow
         self._areas.add(staged, record.team)
         if record.endpoint is not None:
             staged.port = record.endpoint.port
@@ -169,7 +170,7 @@ class StagedAttempts:
         """Prepares an attempt. The core gets `Prepared` or `PrepareFailed`."""
         n = record.n
         staged = self._staged[n] = StagedAttempt(n, invocation, record.stem, record.shell)
-        staged.gpus = invocation.gpus
+        staged.gpus, staged.mlflow = invocation.gpus, record.mlflow
         staged.since = self._arrivals.add(
             invocation.run, invocation.task, invocation.attempt, time.monotonic()
         )

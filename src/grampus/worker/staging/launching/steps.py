@@ -392,7 +392,7 @@ class LaunchSteps:
         """Leads MLflow's client to the cluster, unless the task or its worker names a server."""
         task = attempt.task
         names_server = URI_VARIABLE in process.env or URI_VARIABLE in task.env
-        if self.mlflow is None or attempt.invocation.api is None or names_server:
+        if self.mlflow is None or attempt.staged.mlflow is None or names_server:
             return process
         if task.airflow is None and isinstance(task.action, Shell | Python | Notebook):
             uri = self.mlflow.address_for(attempt.staged)
