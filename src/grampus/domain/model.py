@@ -88,6 +88,14 @@ class ModelFile(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=T
     parts: tuple[str, ...]
 
 
+def column_names(signature: Signature | None) -> tuple[str, ...]:
+    """Returns the columns of a model's only input, or else the names of its inputs."""
+    inputs = () if signature is None else signature.inputs
+    if len(inputs) == 1:
+        return inputs[0].columns
+    return tuple(tensor.name for tensor in inputs)
+
+
 class Manifest(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """Everything that a process needs to open a version of a model."""
 

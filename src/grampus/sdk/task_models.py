@@ -40,6 +40,7 @@ def add(
     include: Iterable[str] = (),
     example: str | Path | Mapping[str, Any] | None = None,
     holdout: str | Path | None = None,
+    target: str = "y",
     replaceable: Iterable[str] = (),
     columns: Iterable[str] = (),
     types: Mapping[str, str] | None = None,
@@ -57,7 +58,7 @@ def add(
             name, source, metrics=metrics, alias=alias, if_version=if_version, requires=requires,
             include=include, example=example, holdout=holdout, replaceable=replaceable,
             columns=columns, types=types, task=task, trust_remote_code=trust_remote_code,
-            base_model=base_model,
+            base_model=base_model, target=target,
         )  # fmt: skip
     return str(added)
 

@@ -17,7 +17,7 @@ from grampus.sdk.models.attempt_access import task_transport
 from grampus.sdk.models.registry import Models
 from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.models.holdout_batches import Batches, Predicted
-from grampus.tasks.models.holdout_rows import Holdout, read_holdout, write_request
+from grampus.tasks.models.holdout_rows import UNKNOWN_INPUTS, Holdout, read_holdout, write_request
 from grampus.tasks.tracebacks.user_traceback import user_traceback
 
 if TYPE_CHECKING:
@@ -51,10 +51,10 @@ def predict_rows(folder: Path, holdout: Holdout, inputs: list[dict[str, Any]]) -
 
     model = open_model(folder)
     inputs = inputs or sample_request(model)["inputs"]
-    inputs = inputs or [{"name": name} for name in model.input_names(()) or ["X"]]
+    inputs = inputs or [{"name": name} for name in model.input_names(())] or UNKNOWN_INPUTS
     batches, first_error = Batches(holdout, len(holdout.y), time.monotonic()), ""
     while rows := batches.next_rows(time.monotonic()):
-        request = write_request(rows, holdout.shape, inputs)
+        request = write_request(rows, holdout, inputs)
         try:
             answers = msgspec.json.encode(_answer(model, request))
         except Exception as error:

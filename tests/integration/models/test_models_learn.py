@@ -203,6 +203,7 @@ def test_a_table_of_arrow_has_the_same_data(tmp_path: Path) -> None:
         ("b,y,a\n2,0,1\n4,1,3\n", [[1, 2], [3, 4]], [0, 1]),
         ('b;y;a\r\n2,5;"no";1\r\n4;yes;3\r\n', [[1, 2.5], [3, 4]], ["no", "yes"]),
         ("a\tb\ty\n1\tNA\t0.5\n", [[1, np.nan]], [0.5]),
+        ("a,b,y\n1,True,false\n", [[1, True]], [False]),
         ("a,b,y\nred,big,1\n", [["red", "big"]], [1]),
     ],
 )

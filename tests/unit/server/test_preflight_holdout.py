@@ -46,7 +46,8 @@ def test_a_sample_keeps_a_rare_class(monkeypatch):
 
 def test_the_columns_of_a_table_get_their_types_back():
     inputs = [{"name": x, "datatype": x, "shape": [1]} for x in ("BYTES", "INT64", "FP32", "BOOL")]
-    body = json.loads(rows.write_request([["7", "2.0", "0.5", "False"]], (4,), inputs))
+    holdout = rows.Holdout([["7", "2.0", "0.5", "False"]], [1], (4,))
+    body = json.loads(rows.write_request(holdout.x, holdout, inputs))
     assert str([each["data"] for each in body["inputs"]]) == "[['7'], [2], [0.5], [False]]"
 
 

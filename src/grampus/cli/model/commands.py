@@ -107,8 +107,15 @@ def add(
     ] = None,
     holdout: Annotated[
         Path | None,
-        typer.Option(metavar="FILE", help="An npz file with x and y, on which a worker scores it."),
+        typer.Option(
+            metavar="FILE",
+            help="Rows on which a worker scores it: a CSV or Parquet table, or an npz file with x"
+            " and y.",
+        ),
     ] = None,
+    target: Annotated[
+        str, typer.Option(metavar="COLUMN", help="The holdout's column with the answers.")
+    ] = "y",
     columns: Annotated[
         str | None,
         typer.Option(
@@ -178,7 +185,7 @@ def add(
         try:
             added = client.models.add(
                 name, path, metrics=metrics, alias=alias, if_version=if_version, requires=env,
-                include=include or (), example=example, holdout=holdout,
+                include=include or (), example=example, holdout=holdout, target=target,
                 columns=[each.strip() for each in (columns or "").split(",") if each.strip()],
                 types=types, replaceable=replaceable or (), task=task, base_model=base_model,
                 trust_remote_code=trust_remote_code, from_run=from_run, on_progress=progress,

@@ -22,10 +22,13 @@ def update(
         Path,
         typer.Argument(
             metavar="FILE",
-            help="New data: an npz file with x and y, or a table with a column y: CSV, Parquet or"
-            " Arrow.",
+            help="New data: an npz file with x and y, or a CSV, Parquet or Arrow table.",
         ),
     ],
+    target: Annotated[
+        str | None,
+        typer.Option(metavar="COLUMN", help="The table's column with the answers. Default: y."),
+    ] = None,
     tolerance: Annotated[
         float,
         typer.Option(min=0, metavar="N", help="How far the score may drop below the best one."),
@@ -79,7 +82,7 @@ def update(
             parts = client.models.store_file(file, progress)
         workflow = update_workflow(
             model, manifest, file.name, parts, group, tolerance=tolerance, unchecked=unchecked,
-            key=key, accept=accept,
+            key=key, accept=accept, **({"target": target} if target else {}),
         )  # fmt: skip
         run = start_own_run(client, workflow).id
         note(f"run {run}: {base} learns {escape(file.name)}")

@@ -45,7 +45,7 @@ from grampus.sdk.models.formats.reader import (
 from grampus.sdk.models.formats.task_code import TaskCode
 from grampus.sdk.models.formats.training_columns import is_example_table, with_table, with_types
 from grampus.sdk.models.formats.weight_files import is_huggingface
-from grampus.sdk.models.holdout import check_holdout, size_notes
+from grampus.sdk.models.holdout import with_holdout
 from grampus.sdk.models.model_files import SourceFile, display, list_model_files, source_file
 from grampus.sdk.models.prepared import PreparedModel
 from grampus.sdk.tracing.requirement_files import check_requirement, read_requirements
@@ -68,7 +68,6 @@ _NAME_PACKAGES = (
 )
 #: Name of the rows that an estimator of scikit-learn takes.
 _ROWS = "X"
-HOLDOUT_PATH = "grampus/holdout.npz"
 
 
 class LibraryOptions(NamedTuple):
@@ -88,6 +87,7 @@ def prepare(
     include: Iterable[str] = (),
     example: Path | Mapping[str, Any] | Any = None,
     holdout: Path | None = None,
+    target: str = "y",
     replaceable: Iterable[str] = (),
     columns: Iterable[str] = (),
     types: Mapping[str, str] | None = None,
@@ -157,9 +157,7 @@ def prepare(
     if doubts.types and example is None and not types:
         found = replace(found, notes=(*found.notes, doubts.types))
     if holdout is not None:
-        check_holdout(holdout)
-        extra.append(replace(source_file(holdout, holdout.parent), path=HOLDOUT_PATH))
-        found = replace(found, holdout=HOLDOUT_PATH, notes=(*found.notes, *size_notes(holdout)))
+        found = with_holdout(found, holdout, target, types or {})
     files = {file.path: file for file in (*found.files, *extra)}
     weights = tuple(replaceable)
     if weights:

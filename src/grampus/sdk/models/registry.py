@@ -90,6 +90,7 @@ class Models:
         include: Iterable[str] = (),
         example: str | Path | Mapping[str, Any] | Any = None,
         holdout: str | Path | None = None,
+        target: str = "y",
         replaceable: Iterable[str] = (),
         columns: Iterable[str] = (),
         types: Mapping[str, str] | None = None,
@@ -116,7 +117,9 @@ class Models:
         `example`: training rows that show the names and types of the columns, as a data frame or a
             Parquet or CSV file. You can also pass a dict of arrays, an image or audio file, or a
             file with a request.
-        `holdout`: an `npz` file with `x` and `y`, on which a worker then runs and scores it.
+        `holdout`: rows on which a worker then runs and scores it: a CSV or Parquet file, or an
+            `npz` file with `x` and `y`.
+        `target`: the column of a holdout table that has the answers.
         `replaceable`: the weights of an ONNX model that incremental updates may replace.
         `columns`: names for the columns of the model's input matrix, so that tables are matched by
             name. With an example table, the columns that the model takes.
@@ -155,6 +158,7 @@ class Models:
                 include=include,
                 example=Path(example) if isinstance(example, str) else example,
                 holdout=None if holdout is None else Path(holdout),
+                target=target,
                 replaceable=replaceable,
                 columns=columns,
                 types=types,
@@ -414,8 +418,9 @@ class Models:
         says why. If someone else moves the alias in the meantime, the update starts over from
         there. A version never learns from the same data twice.
 
-        Like `load`, this runs the version's stored code here. The model must have `partial_fit`, be
-        a class with `update(data)` and `save(folder)`, or be ONNX with `replaceable` weights.
+        Like `load`, this runs the version's stored code here. The model, or the last step of its
+        pipeline, must have `partial_fit`. It can also be a class with `update(data)` and
+        `save(folder)`, or ONNX with `replaceable` weights.
 
         `model`: the model and the alias to move. You can omit the alias if there is only one.
         `x`, `y`: rows and labels, for `partial_fit`.

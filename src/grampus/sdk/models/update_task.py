@@ -58,6 +58,7 @@ def run_update(
     unchecked: bool,
     key: str,
     accept: bool = False,
+    target: str = "y",
 ) -> dict[str, Any]:
     """Lets a model learn data that `Models.store_file` has stored. Raises TaskFailure."""
     transport = task_transport()
@@ -76,8 +77,10 @@ def run_update(
         try:
             with path.open("wb") as out:
                 out.writelines(models.read_parts(parts))
-            is_table = has_answers(file)
-            data = read_rows(path, columns_of(models, model)) if is_table else read_data(path)
+            if has_answers(file):
+                data = read_rows(path, columns_of(models, model), target)
+            else:
+                data = read_data(path)
             done = update_model(
                 models,
                 model,

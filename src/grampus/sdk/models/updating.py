@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import msgspec
 
-from grampus.domain.model import Manifest, ModelFormat
+from grampus.domain.model import Manifest, ModelFormat, column_names
 from grampus.errors import ConditionFailed, Refused, UsageError
 from grampus.sdk.answers.models import AddedModel, ModelAlias, ModelInfo, ModelUpdate, ModelVersion
 from grampus.sdk.models.best_score import (
@@ -228,7 +228,4 @@ def columns_of(models: Versions, model: str) -> tuple[str, ...]:
     if manifest.signature is None and manifest.format is ModelFormat.SKLEARN:
         with tempfile.TemporaryDirectory(prefix="grampus-update-") as folder:
             return tuple(open_isolated(_download(models, base, Path(folder))).input_names(()))
-    inputs = () if manifest.signature is None else manifest.signature.inputs
-    if len(inputs) == 1:
-        return inputs[0].columns
-    return tuple(tensor.name for tensor in inputs)
+    return column_names(manifest.signature)

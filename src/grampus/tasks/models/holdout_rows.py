@@ -1,8 +1,13 @@
-"""Reads a sample of a holdout, and writes it as requests. Servers don't have numpy."""
+"""Reads a sample of a holdout, and writes it as requests. Servers don't have numpy.
+
+A holdout is a zip file with the answers in numpy's format. Its rows are an array too, or a table:
+one line of JSON for each row, with the names of the columns in a header.
+"""
 
 from __future__ import annotations
 
 import ast
+import io
 import math
 import re
 import struct
@@ -13,6 +18,7 @@ from collections.abc import Sequence
 from itertools import product
 from pathlib import Path
 from random import Random
+from types import NoneType
 from typing import IO, Any, NamedTuple
 
 import msgspec
@@ -22,15 +28,18 @@ MAX_ROWS, MAX_CELLS, MAX_SAMPLE_BYTES = 2_000, 2_000_000, 64 << 20
 #: The limit of the file and of each array in it, and the rows from which the sample is drawn.
 MAX_BYTES, MAX_DRAWN_ROWS = 2 << 30, 200_000
 MAX_CLASSES = 100
+ANSWERS_FILE, ARRAY_FILE, HEADER_FILE, ROWS_FILE = "y.npy", "x.npy", "header.json", "x.jsonl"
+#: The inputs of a model that doesn't describe them.
+UNKNOWN_INPUTS: list[dict[str, Any]] = [{"name": "X"}]
 _MAX_HEADER_BYTES = 4096
 _CODES = {
     "b1": "?", "i1": "b", "i2": "h", "i4": "i", "i8": "q", "u1": "B", "u2": "H", "u4": "I",
     "u8": "Q", "f2": "e", "f4": "f", "f8": "d",
 }  # fmt: skip
-_DATATYPES = {bool: "BOOL", int: "INT64", float: "FP64", str: "BYTES"}
+_DATATYPES = {str: "BYTES", bool: "BOOL", int: "INT64", float: "FP64"}
 _DAMAGED = (
     zipfile.BadZipFile, zlib.error, struct.error, EOFError, LookupError, SyntaxError, TypeError,
-    ValueError, RuntimeError,
+    ValueError, RuntimeError, msgspec.DecodeError,
 )  # fmt: skip
 
 
@@ -52,6 +61,8 @@ class Holdout(NamedTuple):
     #: Tuples if it has several columns.
     y: list[Any]
     shape: tuple[int, ...]
+    #: The names of a table's columns; () for an array.
+    columns: tuple[str, ...] = ()
 
     @property
     def checksum(self) -> int:
@@ -59,8 +70,43 @@ class Holdout(NamedTuple):
         return zlib.crc32(ascii(self.y[:100]).encode())
 
 
+class TableHeader(msgspec.Struct, frozen=True):
+    columns: tuple[str, ...]
+    rows: int
+
+
+class Table:
+    """The rows of a holdout with named columns."""
+
+    def __init__(self, archive: zipfile.ZipFile) -> None:
+        size = archive.getinfo(ROWS_FILE).file_size
+        if size > MAX_BYTES or archive.getinfo(HEADER_FILE).file_size > MAX_SAMPLE_BYTES:
+            raise TooLarge
+        header = msgspec.json.decode(archive.read(HEADER_FILE), type=TableHeader)
+        if header.rows < 1 or not header.columns:
+            raise Unscorable("it is empty")
+        self._archive, self.columns, self.rows = archive, header.columns, header.rows
+        self.shape = [len(self.columns)]
+        row_bytes = size // self.rows + 1
+        self.most_rows = min(MAX_CELLS // len(self.columns), MAX_SAMPLE_BYTES // row_bytes)
+        if not self.most_rows:
+            raise TooLarge
+
+    def read(self, rows: Sequence[int]) -> list[list[Any]]:
+        """`rows` are in ascending order."""
+        wanted, decoder = set(rows), msgspec.json.Decoder(list[bool | int | float | str | None])
+        with io.BufferedReader(self._archive.open(ROWS_FILE)) as file:  # type: ignore[type-var]
+            lines = iter(lambda: file.readline(MAX_SAMPLE_BYTES), b"")
+            found = [decoder.decode(line) for at, line in enumerate(lines) if at in wanted]
+        if {*map(len, found)} - {len(self.columns)}:
+            raise ValueError("a row doesn't fit the header")
+        return found
+
+
 class _Array:
     """A file in numpy's format, which is read forwards only."""
+
+    columns: tuple[str, ...] = ()
 
     def __init__(self, file: IO[bytes]) -> None:
         self._file = file
@@ -112,7 +158,7 @@ def check_size(path: Path) -> None:
     if path.stat().st_size > MAX_BYTES:
         raise TooLarge
     try:
-        with zipfile.ZipFile(path) as npz, npz.open("x.npy") as xs, npz.open("y.npy") as ys:
+        with zipfile.ZipFile(path) as npz, npz.open(ARRAY_FILE) as xs, npz.open(ANSWERS_FILE) as ys:
             _Array(xs)
             _Array(ys)
     except TooLarge:
@@ -124,8 +170,9 @@ def check_size(path: Path) -> None:
 def read_holdout(file: IO[bytes]) -> Holdout:
     """Returns the same sample each time. Raises Unscorable."""
     try:
-        with zipfile.ZipFile(file) as npz, npz.open("x.npy") as xs, npz.open("y.npy") as ys:
-            x, y = _Array(xs), _Array(ys)
+        with zipfile.ZipFile(file) as archive:
+            x = Table(archive) if is_table(archive) else _Array(archive.open(ARRAY_FILE))
+            y = _Array(archive.open(ANSWERS_FILE))
             if x.rows != y.rows:
                 raise Unscorable("`y` must have as many rows as `x`")
             drawn = Random(0).sample(range(y.rows), min(y.rows, y.most_rows, MAX_DRAWN_ROWS))
@@ -141,7 +188,13 @@ def read_holdout(file: IO[bytes]) -> Holdout:
         raise Unscorable("it isn't a valid npz file") from None
     if not chosen:
         raise Unscorable("`y` has no finite value")
-    return Holdout([rows[at] for at in chosen], [labels[at] for at in chosen], tuple(x.shape))
+    return Holdout(
+        [rows[at] for at in chosen], [labels[at] for at in chosen], tuple(x.shape), x.columns
+    )
+
+
+def is_table(archive: zipfile.ZipFile) -> bool:
+    return ROWS_FILE in archive.namelist()
 
 
 def _is_finite(value: Any) -> bool:
@@ -164,12 +217,21 @@ def _choose(labels: dict[int, Any], count: int) -> list[int]:
 
 
 def write_request(
-    rows: Sequence[list[Any]], shape: tuple[int, ...], inputs: Sequence[dict[str, Any]]
+    rows: Sequence[list[Any]], holdout: Holdout, inputs: Sequence[dict[str, Any]]
 ) -> bytes:
-    """`inputs` come from a replica's example: one for all columns, or one for each. Raises
-    Unscorable."""
-    if len(inputs) == 1:
+    """`rows` are some of the holdout's. `inputs` come from a replica's example: one for all
+    columns, or one for each. Raises Unscorable."""
+    shape, names = holdout.shape, holdout.columns
+    if names and [*inputs] == UNKNOWN_INPUTS:
+        inputs = [{"name": name} for name in names]
+    lacking = [each["name"] for each in inputs if each["name"] not in names]
+    if not lacking:
+        places = [names.index(each["name"]) for each in inputs]
+        columns, shape = [[row[at] for row in rows] for at in places], ()
+    elif len(inputs) == 1:
         columns = [[value for row in rows for value in row]]
+    elif names:
+        raise Unscorable(f"it has no column {lacking[0]!r}")
     elif shape == (len(inputs),):
         columns, shape = [list(each) for each in zip(*rows, strict=True)], ()
     else:
@@ -186,8 +248,11 @@ def write_request(
 
 def _convert(values: list[Any], datatype: str) -> tuple[str, list[Any]]:
     """An array has one type, so a table's integers may be floats in it, and its numbers text."""
-    own = _DATATYPES[type(values[0])]
-    if datatype in ("", "BYTES", own):
+    kinds = {*map(type, values)}
+    if kinds <= {int, float, bool, NoneType} and len(kinds) > 1 and kinds != {bool, NoneType}:
+        values, kinds = [math.nan if each is None else float(each) for each in values], {float}
+    own = next((name for kind, name in _DATATYPES.items() if kind in kinds), datatype or "FP64")
+    if None in values or datatype in ("", "BYTES", own):
         return own, values
     try:
         numbers = [float({"True": "1", "False": "0", "": "nan"}.get(x, x)) for x in values]

@@ -24,31 +24,58 @@ class Score(NamedTuple):
     value: float
 
 
-def judge(model: Model, x: Array, y: Array) -> Score:
-    """Returns the score for the rows `x` with the right answers `y`. Raises TaskFailure if rows and
-    answers do not fit, and every exception of the model."""
+def judge(model: Model, x: Array | dict[str, Array], y: Array) -> Score:
+    """Returns the score for the rows `x`, an array or named columns, with the right answers `y`.
+    Raises TaskFailure if rows and answers do not fit, and every exception of the model."""
     y = np.asarray(y).reshape(-1)
-    if len(x) != len(y) or not len(y):
-        raise TaskFailure(f"the holdout set has {len(x)} rows and {len(y)} labels")
-    parts = [
-        _answers(model, model.predict(as_inputs(model, x[start : start + _BATCH])))
-        for start in range(0, len(x), _BATCH)
-    ]
+    inputs = _from_columns(model, x) if isinstance(x, dict) else _from_array(model, x)
+    count = len(next(iter(inputs.values())))
+    if count != len(y) or not count:
+        raise TaskFailure(f"the holdout set has {count} rows and {len(y)} labels")
+    parts = []
+    for start in range(0, count, _BATCH):
+        batch = {name: array[start : start + _BATCH] for name, array in inputs.items()}
+        parts.append(_answers(model, model.predict(_with_types(model, batch))))
     return score_answers(np.concatenate(parts), y)
 
 
-def as_inputs(model: Model, x: Array) -> dict[str, Array]:
-    """Returns the rows as the inputs that the model takes: one array, or one for each column."""
+def _input_names(model: Model) -> list[str]:
     tensors = model.signature.inputs if model.signature is not None else ()
-    names = [tensor.name for tensor in tensors] or list(model.input_names(())) or ["X"]
+    return [tensor.name for tensor in tensors] or list(model.input_names(()))
+
+
+def _from_array(model: Model, x: Array) -> dict[str, Array]:
+    """Returns the rows as the inputs that the model takes: one array, or one for each column."""
+    names = _input_names(model) or ["X"]
     if len(names) == 1:
-        found = {names[0]: x}
-    elif x.ndim == 2 and x.shape[1] == len(names):
-        found = {name: x[:, number] for number, name in enumerate(names)}
-    else:
+        return {names[0]: x}
+    if x.ndim != 2 or x.shape[1] != len(names):
         raise TaskFailure(f"the rows have the shape {list(x.shape)}, but the model takes {names}")
-    types = {tensor.name: DTYPES.get(tensor.datatype) for tensor in tensors}
-    return {name: array.astype(types.get(name), copy=False) for name, array in found.items()}
+    return {name: x[:, number] for number, name in enumerate(names)}
+
+
+def _from_columns(model: Model, table: dict[str, Array]) -> dict[str, Array]:
+    """Returns the inputs that the model takes: columns by name, or one matrix of them."""
+    names = _input_names(model) or list(table)
+    is_matrix = len(names) == 1 and names[0] not in table
+    wanted = names
+    if is_matrix:
+        declared = model.signature.inputs[0].columns if model.signature is not None else ()
+        wanted = list(declared or table)
+    if lacking := [name for name in wanted if name not in table]:
+        raise TaskFailure(f"the holdout set has no column {lacking[0]!r}")
+    if is_matrix:
+        return {names[0]: np.column_stack([table[name] for name in wanted])}
+    return {name: table[name] for name in wanted}
+
+
+def _with_types(model: Model, inputs: dict[str, Array]) -> dict[str, Array]:
+    tensors = model.signature.inputs if model.signature is not None else ()
+    types = {tensor.name: DTYPES[tensor.datatype] for tensor in tensors if tensor.datatype}
+    return {
+        name: array.astype(types.get(name, array.dtype), copy=False)
+        for name, array in inputs.items()
+    }
 
 
 def _answers(model: Model, outputs: Mapping[str, Array]) -> Array:

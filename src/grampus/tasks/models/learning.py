@@ -16,7 +16,7 @@ from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.models.isolation.own_code import run_isolated
 from grampus.tasks.models.judging import Score, judge
 from grampus.tasks.models.model import Model
-from grampus.tasks.models.new_data import read_data
+from grampus.tasks.models.new_data import read_known_rows
 from grampus.tasks.models.opening import open_model, read_folder
 from grampus.tasks.models.tensors import Array
 
@@ -84,8 +84,7 @@ def _open_and_score(folder: Path, holdout: Path | None) -> Score | None:
 def _score(model: Model, holdout: Path | None) -> Score | None:
     if holdout is None:
         return None
-    rows = read_data(holdout)
-    return judge(model, rows["x"], rows["y"])
+    return judge(model, *read_known_rows(holdout))
 
 
 @contextmanager

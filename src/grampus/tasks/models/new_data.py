@@ -10,10 +10,12 @@ import json
 import zipfile
 from collections.abc import Mapping
 from pathlib import Path
+from types import NoneType
 
 import numpy as np
 
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.models.holdout_rows import ANSWERS_FILE, Table, is_table
 from grampus.tasks.models.tensors import Array
 
 
@@ -32,6 +34,26 @@ def read_data(path: Path) -> dict[str, Array]:
             f"{path.name} is not an npz file with plain arrays ({why}): save it with"
             " numpy.savez(path, x=rows, y=labels)"
         ) from None
+
+
+def read_known_rows(holdout: Path) -> tuple[Array | dict[str, Array], Array]:
+    """Returns all rows of a stored holdout, as one array or by column, and their answers."""
+    with zipfile.ZipFile(holdout) as archive:
+        if not is_table(archive):
+            arrays = read_data(holdout)
+            return arrays["x"], arrays["y"]
+        table = Table(archive)
+        columns = map(_as_column, zip(*table.read(range(table.rows)), strict=True))
+        answers = np.load(archive.open(ANSWERS_FILE), allow_pickle=False)
+        return dict(zip(table.columns, columns, strict=True)), answers
+
+
+def _as_column(values: tuple[object, ...]) -> Array:
+    """Numbers with gaps become floats, as in pandas."""
+    kinds = {*map(type, values)}
+    if kinds in ({int}, {bool}):
+        return np.array(values)
+    return np.array(values, float if kinds <= {int, float, NoneType} else object)
 
 
 def hash_data(data: Mapping[str, Array], key: str = "") -> str:

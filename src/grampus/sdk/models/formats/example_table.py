@@ -1,8 +1,10 @@
-"""Reads the columns of a model's training, and their types, from an example table."""
+"""Reads the columns of a model's training, and their types, from an example table or a
+holdout."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import islice
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -29,6 +31,8 @@ from grampus.tasks.scoring.values import as_input
 _ROWS = 65_536
 #: Of these, the rows whose files are kept for the example.
 _FILE_ROWS = 16
+#: The limit of a table that is read whole.
+MAX_VALUES = 50_000_000
 _ISO_DATE = r"^\d{4}-\d\d-\d\d"
 
 
@@ -38,36 +42,53 @@ class ExampleColumn(NamedTuple):
     values: list[Any] | None
 
 
-def read_table(example: Any, kinds: Mapping[str, Kind]) -> list[ExampleColumn]:
-    """Returns the columns of a CSV file, a Parquet file or a data frame. `kinds`: what the user has
-    declared, for a CSV file. Raises InvalidInput."""
+def read_table(
+    example: Any, kinds: Mapping[str, Kind], *, field: str = "example", is_whole: bool = False
+) -> list[ExampleColumn]:
+    """Returns the columns of a CSV file, a Parquet file or a data frame, with the values of its
+    first rows unless it `is_whole`. `kinds`: what the user has declared, for a CSV file. `field` is
+    the option that errors name. Raises InvalidInput."""
     place = display(example) if isinstance(example, Path) else None
     try:
         if not isinstance(example, Path):
-            found = _read_typed(pa.Table.from_pandas(example, preserve_index=False))
+            found = _read_typed(pa.Table.from_pandas(example, preserve_index=False).slice(0, _ROWS))
         elif example.name.lower().endswith(PARQUET):
             file = pq.ParquetFile(example)
-            first = next(file.iter_batches(_ROWS), None)
-            found = _read_typed(pa.Table.from_batches([first] if first else [], file.schema_arrow))
+            batches = _take(file.iter_batches(_ROWS), is_whole)
+            found = _read_typed(pa.Table.from_batches(batches, file.schema_arrow))
         else:
-            found = _read_csv(str(example), kinds)
+            found = _read_csv(str(example), kinds, is_whole)
     except TaskFailure as error:
-        raise InvalidInput([Problem(str(error), field="example")]) from error
+        raise InvalidInput([Problem(str(error), field=field)]) from error
     except (OSError, ValueError, RowFault, pa.ArrowException) as error:
-        problem = Problem(f"cannot be read as a table: {error}", place, field="example")
+        problem = Problem(f"cannot be read as a table: {error}", place, field=field)
         raise InvalidInput([problem]) from error
     names = [each.type.name for each in found]
     if len(set(names)) < len(names):
         text = "a name occurs twice, but column names must be unique"
-        raise InvalidInput([Problem(text, place, None, "example", ", ".join(names))])
+        raise InvalidInput([Problem(text, place, None, field, ", ".join(names))])
     return found
 
 
-def _read_csv(path: str, kinds: Mapping[str, Kind]) -> list[ExampleColumn]:
+def _take(batches: Iterable[Any], is_whole: bool) -> list[Any]:
+    """Returns the first batch, or all. Raises TaskFailure if they have too many values."""
+    if not is_whole:
+        return list(islice(batches, 1))
+    taken, count = [], 0
+    for batch in batches:
+        count += batch.num_rows * batch.num_columns
+        if count > MAX_VALUES:
+            raise TaskFailure(f"the table has over {MAX_VALUES:,} values: use a sample of its rows")
+        taken.append(batch)
+    return taken
+
+
+def _read_csv(path: str, kinds: Mapping[str, Kind], is_whole: bool) -> list[ExampleColumn]:
     rows = CsvRows(path, read_format(path), WHOLE)
-    batch = next(iter(rows), None)
-    if batch is None:
+    batches = [each for each in _take(rows, is_whole) if each.num_rows]
+    if not batches:
         raise TaskFailure(f"{path} has no rows: the types of its columns follow from their values")
+    batch = pa.Table.from_batches(batches).combine_chunks().to_batches()[0]
     # The column without a name is the index that pandas writes.
     return [
         _infer(batch, at, rows.columns, rows.separator, kinds.get(name))
@@ -136,7 +157,7 @@ def _typed(name: str, values: Any, described: Mapping[str, Any]) -> ExampleColum
             found = ColumnType(name, Kind.CATEGORY)
         else:
             found = ColumnType(name, kind, "", tuple(order), bool(details.get("ordered")))
-    plain = values[: _FILE_ROWS if kind is Kind.FILE else _ROWS].to_pylist()
+    plain = (values[:_FILE_ROWS] if kind is Kind.FILE else values).to_pylist()
     if kind is Kind.TIME:
         plain = [each and each.isoformat() for each in plain]
     return ExampleColumn(found, msgspec.to_builtins(plain))

@@ -36,7 +36,7 @@ def is_example_table(example: object) -> bool:
 def with_types(model: PreparedModel, types: Mapping[str, str]) -> PreparedModel:
     """Returns a model without an example table with the types of some columns. Raises
     InvalidInput."""
-    columns = tuple(ColumnType(name, kind) for name, kind in _read_kinds(types).items())
+    columns = tuple(ColumnType(name, kind) for name, kind in read_kinds(types).items())
     if model.format == ModelFormat.SKLEARN:
         _refuse_files(columns)
         return _with_file(model, COLUMNS_PATH, ColumnTypes(columns))
@@ -56,7 +56,7 @@ def with_table(
     with needs_extra("an example table", "serving"):
         from grampus.sdk.models.formats.example_table import read_table
 
-    kinds = _read_kinds(types)
+    kinds = read_kinds(types)
     table = {each.type.name: each for each in read_table(example, kinds)}
     for field, wanted in (("columns", names), ("types", kinds)):
         _check_names(wanted, table, field)
@@ -103,7 +103,7 @@ def _is_guess(column: ColumnType) -> bool:
     return column.inferred and column.kind is not Kind.UNKNOWN
 
 
-def _read_kinds(types: Mapping[str, str]) -> dict[str, Kind]:
+def read_kinds(types: Mapping[str, str]) -> dict[str, Kind]:
     for name, kind in types.items():
         if kind not in _KINDS:
             text = f"is not a type{did_you_mean(str(kind), _KINDS)}"

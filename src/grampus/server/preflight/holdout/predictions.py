@@ -16,6 +16,7 @@ from grampus.server.preflight.rules import is_handled
 from grampus.tasks.models.holdout_batches import BATCH_ROWS, Batches, Predictions
 from grampus.tasks.models.holdout_rows import (
     MAX_BYTES,
+    UNKNOWN_INPUTS,
     Holdout,
     TooLarge,
     Unscorable,
@@ -108,7 +109,7 @@ async def find_inputs(calls: Calls, revisions: Sequence[Revision]) -> list[dict[
         names = described.get("parameters", {}).get(INPUT_NAMES, ())
         if inputs := described.get("inputs") or [{"name": name} for name in names]:
             return inputs
-    return [{"name": "X"}]
+    return UNKNOWN_INPUTS
 
 
 async def predict(
@@ -118,7 +119,7 @@ async def predict(
     now = asyncio.get_running_loop().time
     batches = Batches(holdout, count, now())
     while rows := batches.next_rows(now()):
-        body = await asyncio.to_thread(write_request, rows, holdout.shape, inputs)
+        body = await asyncio.to_thread(write_request, rows, holdout, inputs)
         reply = await calls.infer(revision, body)
         answers = await asyncio.to_thread(split_rows, reply.body) if is_handled(reply) else []
         batches.add(len(rows), answers, len(reply.body))

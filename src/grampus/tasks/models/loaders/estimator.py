@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import importlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 import numpy as np
 
-from grampus.tasks.failure import TaskFailure
+from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.models.objects import object_array
 from grampus.tasks.models.tensors import UNNAMED_OUTPUT, Array, as_array
 from grampus.tasks.models.training.boosters import find_booster, is_xgboost
@@ -34,17 +34,8 @@ def predict_all(
     if needs_matrix(estimator):
         rows = as_matrix(estimator, rows)
     # Transforming takes most of the time, and both methods need the same result.
-    while with_probabilities or by_name:
-        if _is(estimator, "model_selection._search"):
-            estimator = estimator.best_estimator_
-        elif _is(estimator, "pipeline"):
-            *steps, estimator = (step for _, step in estimator.steps)
-            for step in steps:
-                if step not in (None, "passthrough"):
-                    rows = step.transform(_columns_of(step, rows) if by_name else rows)
-        else:
-            break
-    rows = _columns_of(estimator, rows) if by_name else rows
+    if with_probabilities or by_name:
+        estimator, rows = last_step(estimator), _transform(estimator, rows, by_name)
     if not with_probabilities:
         return {UNNAMED_OUTPUT: as_array(estimator.predict(rows))}
     # Code of the user may change its rows, which `predict_proba` needs as they were.
@@ -53,6 +44,28 @@ def predict_all(
     if rows_first and _is_by_target(probabilities, classes):
         probabilities = _by_row(probabilities)
     return {UNNAMED_OUTPUT: classes, PROBABILITIES: as_array(probabilities)}
+
+
+def last_step(estimator: Any) -> Any:
+    """Returns the step that predicts, in a pipeline or the best result of a search."""
+    return _steps(estimator)[-1]
+
+
+def _steps(estimator: Any) -> list[Any]:
+    if _is(estimator, "model_selection._search"):
+        return _steps(estimator.best_estimator_)
+    if not _is(estimator, "pipeline"):
+        return [estimator]
+    *earlier, last = (step for _, step in estimator.steps)
+    return [*(step for step in earlier if step not in (None, "passthrough")), *_steps(last)]
+
+
+def _transform(estimator: Any, rows: Any, by_name: bool) -> Any:
+    """Returns the rows as the last step gets them."""
+    *earlier, last = _steps(estimator)
+    for step in earlier:
+        rows = step.transform(_columns_of(step, rows) if by_name else rows)
+    return _columns_of(last, rows) if by_name else rows
 
 
 def needs_matrix(estimator: Any) -> bool:
@@ -97,18 +110,38 @@ def _is(estimator: Any, module: str) -> bool:
     return type(estimator).__module__.startswith(f"sklearn.{module}")
 
 
-def learn_rows(estimator: Any, data: Mapping[str, Array], as_table: Callable[[Array], Any]) -> None:
-    """Calls `partial_fit` with the rows `x` and the targets `y`. `as_table` returns the rows as the
-    estimator expects them. Raises TaskFailure if it cannot learn, or the data does not fit."""
-    if not hasattr(estimator, "partial_fit"):
+def learn_rows(
+    estimator: Any,
+    data: Mapping[str, Array],
+    forms: Callable[[Array], Iterable[Any]],
+    by_name: bool = False,
+) -> None:
+    """Calls `partial_fit` with the rows `x` and the targets `y`. In a pipeline, only the last step
+    learns. `forms` yields the rows as the training may have had them, the likeliest first. Raises
+    TaskFailure if it cannot learn, or the data does not fit."""
+    learner = last_step(estimator)
+    if not hasattr(learner, "partial_fit"):
         raise TaskFailure(
-            f"a {type(estimator).__name__} cannot be updated: it has no `partial_fit`; train it"
+            f"a {type(learner).__name__} cannot be updated: it has no `partial_fit`; train it"
             " again, and register the new version"
         )
     if "x" not in data or set(data) - {"x", "y"}:
         found = ", ".join(data) or "nothing"
         raise TaskFailure(f"the data has to have the arrays x and y, not {found}")
     try:
-        estimator.partial_fit(as_table(data["x"]), data.get("y"))
+        learner.partial_fit(_transform_any(estimator, forms(data["x"]), by_name), data.get("y"))
     except ValueError as error:
         raise TaskFailure(f"the data does not fit the model: {error}") from error
+
+
+def _transform_any(estimator: Any, forms: Iterable[Any], by_name: bool) -> Any:
+    """Transforms the first form that the earlier steps take. Raises ValueError."""
+    errors: list[Exception] = []
+    for rows in forms:
+        try:
+            return _transform(estimator, rows, by_name)
+        except MemoryError:
+            raise
+        except Exception as error:  # Steps of the user can raise anything for a wrong form.
+            errors.append(error)
+    raise ValueError(one_line(errors[0])) from errors[0]

@@ -143,7 +143,7 @@ class MlflowModel(Model):
         return object_array(None if each in _MISSING else each for each in texts)
 
     def learn(self, data: Mapping[str, Array]) -> None:
-        learn_rows(self.pyfunc.updatable_estimator(), data, self._table)
+        learn_rows(self.pyfunc.updatable_estimator(), data, lambda rows: [self._table(rows)])
 
     def save(self, files: Path) -> None:
         self.pyfunc.save(files)
@@ -171,7 +171,7 @@ class MlflowModel(Model):
         names = [each.tensor.name for each in self.specs if each.is_named]
         if self.takes_tensors or len(names) != rows.shape[1]:
             return np.asarray(rows)
-        return pd.DataFrame(rows, columns=names)
+        return pd.DataFrame(rows, columns=names).infer_objects()
 
 
 class MlflowEstimator(SklearnModel):

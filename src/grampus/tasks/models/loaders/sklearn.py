@@ -18,9 +18,9 @@ import numpy as np
 from msgspec.structs import replace
 
 from grampus.domain.column_types import Kind, list_columns
-from grampus.domain.model import Signature, Tensor
+from grampus.domain.model import Signature, Tensor, column_names
 from grampus.tasks.failure import TaskFailure, one_line
-from grampus.tasks.models.loaders.estimator import PROBABILITIES, learn_rows, predict_all
+from grampus.tasks.models.loaders.estimator import PROBABILITIES, last_step, learn_rows, predict_all
 from grampus.tasks.models.loaders.library_code import has_only_library_code
 from grampus.tasks.models.loaders.pickles import SKOPS, load_pickle
 from grampus.tasks.models.model import ModelFolder
@@ -69,6 +69,7 @@ class SklearnModel(TableModel):
             not named or PROBABILITIES in {tensor.name for tensor in named}
         )
         inputs = declared.inputs if declared is not None else ()
+        self._declared_columns = column_names(declared)
         matrix = inputs[0] if len(inputs) == 1 and len(inputs[0].shape) == 2 else None
         # A request that was given as the example fixes the types of the columns that it names.
         self.has_own_types = declared is None or (
@@ -127,7 +128,7 @@ class SklearnModel(TableModel):
         return outputs
 
     def learn(self, data: Mapping[str, Array]) -> None:
-        learn_rows(self._estimator, data, self._labeled)
+        learn_rows(self._estimator, data, self._training_forms, self._steps_take_names)
 
     def save(self, files: Path) -> None:
         path = files / self._entry
@@ -138,8 +139,32 @@ class SklearnModel(TableModel):
         else:
             path.write_bytes(cloudpickle.dumps(self._estimator, protocol=5))
 
+    @property
+    def _steps_take_names(self) -> bool:
+        return self._layout.takes_frame and not self._layout.recorded
+
+    def _training_forms(self, rows: Array) -> Iterator[Any]:
+        """Yields new rows in the forms that a prediction would try. Their columns are in the order
+        that the version declares, or else in that of the training."""
+        layout = self._layout
+        if last_step(self._estimator) is self._estimator or rows.ndim > 2:
+            yield self._labeled(rows)
+            return
+        columns = rows.reshape(len(rows), -1).T
+        names = self._declared_columns or layout.matrix_names
+        if layout.is_positional:
+            names = tuple(map(str, range(len(columns))))
+        if len(names) != len(columns):
+            cure = list_columns(names) or "unknown: add the model with --example or --columns"
+            raise TaskFailure(f"the data has {len(columns)} columns, and the model's are {cure}")
+        inputs = self.select(dict(zip(names, columns, strict=True)))
+        if layout.dicts.is_used:
+            gaps = layout.dicts.number_gaps(inputs) if layout.dicts.expects_nan else ()
+            yield as_dicts(inputs, gaps)
+        yield from self._forms(inputs)
+
     def _predict(self, rows: Any) -> dict[str, Array]:
-        by_name = self._layout.takes_frame and not self._layout.recorded
+        by_name = self._steps_take_names
         return predict_all(self._estimator, rows, self._with_probabilities, by_name, self.strict)
 
     def _predict_matrix(self, matrix: Array) -> dict[str, Array]:
