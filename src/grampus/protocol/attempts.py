@@ -180,8 +180,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     is_guarded: bool = False
     #: The servers have MLflow, and its client in the task is to reach them by default.
     has_mlflow: bool = False
-    #: The paths in the bundle that later tasks name, each with such a task.
-    later_files: dict[str, str] = {}
+    #: Later tasks get the bundle as it was published, so they would miss a change to its files.
+    has_later_readers: bool = False
 
     @property
     def dated_bundle(self) -> str | None:

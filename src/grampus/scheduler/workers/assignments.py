@@ -88,7 +88,7 @@ from grampus.scheduler.workers.given_datasets import (
 )
 from grampus.scheduler.workers.given_dates import DatesReader
 from grampus.scheduler.workers.given_homes import GivenHomes
-from grampus.scheduler.workers.later_uses import LaterUses, may_lose_changes
+from grampus.scheduler.workers.later_uses import LaterUses, has_later_readers, may_lose_changes
 from grampus.scheduler.workers.package_pins import read_scope
 from grampus.scheduler.workers.sharing_runs import SharingRuns
 
@@ -350,7 +350,7 @@ class AssignmentBuilder:
                 splits_columns=self._splits_columns(task, order.index),
                 holds_leftovers=run.is_trial,
                 later_uses=later_uses,
-                later_files=self._later_uses.find_files(workflow, run.version, task),
+                has_later_readers=has_later_readers(workflow, task),
                 datasets=datasets,
                 dataset_warnings=dataset_warnings,
                 home=home,

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import takewhile
 
 from grampus.domain.flow.elements import element_number
-from grampus.domain.later_files import find_later_files
 from grampus.domain.later_uses import find_later_uses
 from grampus.domain.run import Value
 from grampus.domain.values.later_use import decode_uses, uses_for_call
-from grampus.domain.workflow import Python, Shell, Task, Workflow
+from grampus.domain.workflow import Notebook, Python, Score, Shell, Sql, Shell, Task, Workflow
 from grampus.ledger.calls.queries import read_later_uses
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -25,21 +25,21 @@ def may_lose_changes(workflow: Workflow, task: Task, inputs: Iterable[Value]) ->
     return isinstance(task.action, Python) and bool(task.action.args or task.dynamic)
 
 
+def has_later_readers(workflow: Workflow, task: Task) -> bool:
+    """Returns True if a task that comes later in the program may read the bundle's files."""
+    if task.airflow or task.cleanup or not workflow.bundle:
+        return False
+    if task.dynamic == "called":
+        return True  # Nobody knows yet what the function calls next.
+    later = takewhile(lambda each: each.name != task.name, reversed(workflow.tasks))
+    return any(isinstance(each.action, Python | Shell | Notebook | Sql | Score) for each in later)
+
+
 class LaterUses:
     def __init__(self, queries: RunQueries) -> None:
         self._queries = queries
         self._of_params: dict[str, bytes] = {}
         self._of_tasks: dict[tuple[str, int, bytes], dict[str, bytes]] = {}
-        self._files: dict[tuple[str, int], dict[str, dict[str, str]]] = {}
-
-    def find_files(self, workflow: Workflow, version: int, task: Task) -> dict[str, str]:
-        """Returns `Invocation.later_files`."""
-        key = workflow.name, version
-        if key not in self._files:
-            if len(self._files) >= _MAX_CACHED:
-                self._files.clear()
-            self._files[key] = find_later_files(workflow) if workflow.bundle else {}
-        return self._files[key].get(task.name, {})
 
     def find(self, run: str, version: int, graph: Graph, index: int) -> bytes:
         """Returns `Invocation.later_uses` for a task or element."""

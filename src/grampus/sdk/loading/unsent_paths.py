@@ -37,7 +37,9 @@ _MAX_MATCHES, _MAX_LENGTH = 100, 500
 
 
 class UnsentPaths:
-    def __init__(self, rule: FileRule, workflow: Workflow, is_known: Callable[[Path], bool]) -> None:
+    def __init__(
+        self, rule: FileRule, workflow: Workflow, is_known: Callable[[Path], bool]
+    ) -> None:
         """`is_known` says whether a path is sent, or is excluded on purpose."""
         self._rule, self._folder, self._is_known = rule, rule.root, is_known
         uses = ((task, use) for task in workflow.tasks for use in uses_of(task))

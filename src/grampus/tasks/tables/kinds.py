@@ -155,8 +155,8 @@ class _Pandas(Table):
 
     @cached_property
     def _times(self) -> dict[int, str]:
-        """The smallest unit that each column of times needs. pandas would choose one for each slice,
-        or with a time zone for each value, and then can't read its own file."""
+        """The unit that each column of times needs. pandas would choose one for each slice, or with
+        a time zone for each value, and then can't read its own file."""
         columns = enumerate(self._columns)
         return {at: _smallest_unit(column) for at, column in columns if column.dtype.kind == "M"}
 

@@ -233,22 +233,22 @@ class FileKeeper:
         return replace(read, warnings=(*warnings, *read.warnings))
 
     def _changes_to_sent_files(self, packed: Packed) -> list[str]:
-        """Describes the first unlisted file of which a later task would read the old content."""
+        """Describes the unlisted files of which later tasks would read the old content."""
         invocation, source = self._staged.invocation, self._staged.source
-        if invocation is None or not source or not packed.unlisted_paths:
+        if invocation is None or not (source and invocation.has_later_readers):
             return []
-        for name, user in invocation.later_files.items():
-            path = f"{self._folder.path}/{name}"
-            with suppress(OSError):
-                if path in packed.unlisted_paths and not filecmp.cmp(
-                    path, f"{source}/{name}", False
-                ):
-                    return [
-                        f"it changed its copy of {name}, but `{user}` gets the one that you"
-                        " published. Pass the file on, as a returned Path or with `files`. If that"
-                        " task doesn't read it, list it in `scratch` or `files`"
-                    ]
-        return []
+        changed, unlisted = [], set(packed.unlisted_paths)
+        for name, path in self._leftovers.items():
+            with suppress(OSError):  # The bundle doesn't have it.
+                if path in unlisted and not filecmp.cmp(path, f"{source}/{name}", shallow=False):
+                    changed.append(name)
+        if not changed:
+            return []
+        return [
+            f"it changed its copy of {name_by_folder(changed, self._mask)}, but later tasks get"
+            " what you published. Pass such a file on, as a returned Path or with `files`. If no"
+            " task reads it, list it in `scratch` or `files`, or leave it out with `exclude`"
+        ]
 
     def _may_defer(self) -> bool:
         """A deferred Airflow task resumes in another folder, where it may miss its files."""
