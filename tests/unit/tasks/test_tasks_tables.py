@@ -248,7 +248,7 @@ def test_rows_of_other_libraries_are_asked_for_their_fields():
     import sqlalchemy
 
     class SparkRow(tuple):
-        def asDict(self):  # noqa: N802
+        def asDict(self):
             return {"city": self[0], "n": self[1]}
 
     with sqlalchemy.create_engine("sqlite://").connect() as connection:

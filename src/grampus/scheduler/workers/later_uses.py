@@ -9,7 +9,7 @@ from grampus.domain.flow.elements import element_number
 from grampus.domain.later_uses import find_later_uses
 from grampus.domain.run import Value
 from grampus.domain.values.later_use import decode_uses, uses_for_call
-from grampus.domain.workflow import Notebook, Python, Score, Shell, Sql, Shell, Task, Workflow
+from grampus.domain.workflow import Notebook, Python, Score, Shell, Sql, Task, Workflow
 from grampus.ledger.calls.queries import read_later_uses
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
