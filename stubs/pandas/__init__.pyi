@@ -2,6 +2,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 class DataFrame:
+    def infer_objects(self) -> DataFrame: ...
     def __init__(
         self, data: Mapping[str, Any] | Any, *, columns: Sequence[str] | None = None
     ) -> None: ...
