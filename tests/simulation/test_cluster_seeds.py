@@ -20,7 +20,7 @@ pytestmark = pytest.mark.raft
 SEEDS = Seeds(run_seed, MODULE)
 BATCH = 8
 #: Together, these seeds contain every fault and rare event.
-COVERING = (5, 6, 7, 9, 11, 13, 15, 20, 22, 24)
+COVERING = (5, 6, 7, 9, 11, 13, 15, 20, 22, 24, 37)
 
 
 @pytest.mark.more_seeds
