@@ -365,3 +365,27 @@ def test_translates_offsets_to_the_finished_file(written: int, data: st.DataObje
         assert size - place == written - offset
     else:
         assert half <= place <= half + line
+
+
+def test_output_that_found_no_room_is_marked_where_it_is_missing(tmp_path, monkeypatch):
+    def refuse(*_, **__):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    def write(data, *, is_full=False):
+        os.write(writer, data)
+        with monkeypatch.context() as patch:
+            for name in ("splice", "write") * is_full:
+                patch.setattr(os, name, refuse)
+            stream.append(reader, len(data))
+
+    (reader, writer), stream = os.pipe(), OutputStream(str(tmp_path / "out"), 1 << 20)
+    stream.open(fresh=True)
+    write(b"one\ntw")
+    write(b"o\n", is_full=True)
+    write(b"three\n", is_full=True)
+    write(b"four\n")
+    write(b"five\n", is_full=True)
+    stream.move_to(str(tmp_path / "log"))
+    os.close(reader), os.close(writer)
+    mark = "… {} bytes were lost: No space left on device …\n".format
+    assert (tmp_path / "log").read_text() == f"one\ntw\n{mark(8)}four\n{mark(5)}"

@@ -173,6 +173,8 @@ class OutputStream:
         self._truncated = 0
         #: Number of the attempt's bytes that could not be written, and the reason.
         self.lost, self.lost_reason = 0, ""
+        #: How many of them the file doesn't mention yet.
+        self._unmarked = 0
 
     def open(self, fresh: bool) -> None:
         """Opens the file, and makes it if necessary. With `fresh` it is empty afterwards."""
@@ -191,6 +193,7 @@ class OutputStream:
         full, they are counted as lost, and the attempt continues."""
         fd = self._file.fd
         os.lseek(fd, 0, os.SEEK_END)
+        self._mark_loss()
         # With `splice`, the attempt finds each byte either in the pipe or in the file. Not all file
         # systems and builds of Python have it.
         with suppress(OSError, AttributeError):
@@ -205,7 +208,21 @@ class OutputStream:
                 data = data[os.write(fd, data) :]
         except OSError as error:
             self.lost += len(data)
+            self._unmarked += len(data)
             self.lost_reason = error.strerror or str(error)
+
+    def _mark_loss(self) -> None:
+        """Writes a line at the place where output is missing, if the disk has room again."""
+        if not self._unmarked:
+            return
+        fd, line = self._file.fd, f"… {self._unmarked} bytes were lost: {self.lost_reason} …\n"
+        with suppress(OSError):
+            end = os.lseek(fd, 0, os.SEEK_END)
+            data = b"\n" * (end > 0 and os.pread(fd, 1, end - 1) != b"\n") + line.encode()
+            if os.write(fd, data) == len(data):
+                self._unmarked = 0
+            else:
+                os.ftruncate(fd, os.lseek(fd, end, os.SEEK_SET))
 
     def set_modified(self, ns: int) -> None:
         with suppress(OSError):
@@ -240,6 +257,8 @@ class OutputStream:
     def move_to(self, target: str) -> int:
         """Moves the file to `target` if anything was written. Returns the number of bytes
         written."""
+        self._mark_loss()
+        self._unmarked = 0
         if self._file.current_size() == 0 and not self._truncated:
             self._size = self._hole_end = 0
             return 0
