@@ -154,6 +154,12 @@ def test_lines_with_a_text_are_found_however_they_are_cut(
         assert data[part.start : part.end].decode() == part.text
 
 
+def test_a_search_of_one_run_ignores_colours_too() -> None:
+    line = b"[\x1b[31mERROR\x1b[0m in 0.4s]\n"
+    (part,) = MatchingLineReader("ERROR in").add(7, b"fine\n" + line + b"ERROR\n")
+    assert part == (12, 12 + len(line), line.decode())
+
+
 @given(st.text(min_size=1, max_size=30).map(str.encode), st.lists(st.integers(1, 9), max_size=9))
 def test_each_piece_has_the_time_at_which_it_was_there(data: bytes, sizes: list[int]) -> None:
     ends = list(accumulate(sizes))

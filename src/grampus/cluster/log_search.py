@@ -64,8 +64,7 @@ def search_piece(chunk: LogChunk, text: bytes, max_lines: int) -> FoundLines:
         elif len(data) >= len(text):
             resume -= len(text) - 1
     lines = []
-    find = _find_in_colours if b"\x1b" in data and b"\x1b" not in text else _find
-    for at, after in find(data, text, stop):
+    for at, after in find_matches(data, text, stop):
         end = data.find(b"\n", at, stop)
         is_open = end < 0 and not is_last
         end = stop if end < 0 else end
@@ -75,8 +74,13 @@ def search_piece(chunk: LogChunk, text: bytes, max_lines: int) -> FoundLines:
     return FoundLines(lines, chunk.offset + resume, is_last)
 
 
-def _find(data: bytes, text: bytes, stop: int) -> Iterator[tuple[int, int]]:
+def find_matches(data: bytes, text: bytes, stop: int) -> Iterator[tuple[int, int]]:
     """Yields where the first match of each line in `data[:stop]` begins and ends."""
+    find = _find_in_colours if b"\x1b" in data and b"\x1b" not in text else _find
+    return find(data, text, stop)
+
+
+def _find(data: bytes, text: bytes, stop: int) -> Iterator[tuple[int, int]]:
     end = 0 if _strstr(data, text) or b"\0" in data else -1
     while end >= 0 and (at := data.find(text, end, stop)) >= 0:
         yield at, at + len(text)

@@ -11,6 +11,8 @@ import pytest
 
 from grampus.api.logs import search
 from grampus.api.routes.runs import log_search
+from grampus.api.schemas.base import time_text
+from grampus.clock import SystemClock
 from grampus.domain.run import AttemptState
 from grampus.errors import NotFound, ServerUnreachable
 from grampus.ledger.runs.views import AttemptView
@@ -132,6 +134,29 @@ def test_pages_have_limits_and_name_logs_that_cannot_be_read(tmp_path: Path, mon
             (log,) = (await page())["unsearched"]
             assert (log["task"], log["is_temporary"]) == ("a", is_temporary)
         assert (await page(cursor="cDEuMg"))["status"] == 422
+
+    api_node.play_live(tmp_path, scenario)
+
+
+def test_since_covers_whatever_was_running_then(tmp_path: Path) -> None:
+    async def scenario(node, client):
+        async def tasks_since(at):
+            query = {"grep": "hit", "since": time_text(at)}
+            page = (await client.get(SEARCH, params=query)).json()
+            return sorted(each["task"] for each in page["items"])
+
+        await node.apply(api_node.shell("w", "early", "long"))
+        await node.staff()
+        run = await node.start("w")
+        await node.finish(await node.begin(run, 0))
+        long = await node.begin(run, 1)
+        for task in ("early", "long"):
+            node.shelf.write(task, b"hit\n")
+        before = SystemClock().now() - 1000
+        assert await tasks_since(before) == ["early", "long"]
+        assert await tasks_since(before + 3_600_000) == ["long"]
+        await node.finish(long)
+        assert await tasks_since(before + 3_600_000) == []
 
     api_node.play_live(tmp_path, scenario)
 

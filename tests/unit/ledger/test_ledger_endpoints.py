@@ -254,6 +254,7 @@ def test_lists_of_workflows_and_runs_leave_out_services() -> None:
     assert [each.id for each in queries.runs(10)] == ["ffffffffffff"]
     assert queries.resolve_run("last") == ["ffffffffffff"]
     assert len(queries.runs(10, wanted=RunFilter(workflow="web"))) == 2
+    assert len(queries.runs(10, wanted=RunFilter(has_unlisted=True))) == 4  # Also the interpreter.
     overview = queries.overview()
     assert [each.name for each in overview.workflows] == ["flow"]
     assert [each.id for each in overview.runs] == ["ffffffffffff"]

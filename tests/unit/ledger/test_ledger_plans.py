@@ -132,6 +132,7 @@ def ask(world: World) -> None:
             for since in (None, 1):
                 wanted = RunFilter(workflow=workflow, states=states, since=since, until=since)
                 queries.runs(50, wanted=wanted)
+    queries.runs(50, wanted=RunFilter(has_unlisted=True, active_since=1))
     queries.runs(50, wanted=RunFilter(workflow="w", params=(("x", "1"),)))
     queries.runs(50, wanted=RunFilter(parent="run0"))
     queries.runs(50, wanted=RunFilter(backfill="bf-1"))

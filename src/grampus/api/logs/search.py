@@ -99,18 +99,22 @@ class LogSearch:
             for run in runs:
                 at = at if at.seq == run.seq else Position(run.seq)
                 self._runs += at.task == _TOP
-                async with aclosing(self._search_run(run, at)) as steps:
+                async with aclosing(self._search_run(run, at, wanted.active_since)) as steps:
                     async for position in steps:
                         yield position
                 yield (at := Position(run.seq - 1))
 
-    async def _search_run(self, run: RunView, at: Position) -> AsyncGenerator[Position]:
+    async def _search_run(
+        self, run: RunView, at: Position, since: int | None
+    ) -> AsyncGenerator[Position]:
         while attempts := await offload_query(
             self._backend, RunQueries.attempts_downward, run.id, at.task, at.attempt, _ATTEMPTS
         ):
             for task, attempt in attempts:
                 if (at.task, at.attempt) != (task, attempt.attempt):
                     at = Position(run.seq, task, attempt.attempt)
+                if since is not None and (attempt.ended or since) < since:
+                    yield (at := at._replace(stream=len(STREAMS)))
                 while at.stream < len(STREAMS):
                     offset = await self._search_log(run, attempt, at)
                     is_done = offset is None

@@ -9,6 +9,8 @@ import codecs
 from collections.abc import Iterator
 from typing import NamedTuple, Protocol
 
+from grampus.cluster.log_search import find_matches
+
 #: A longer line is divided when lines are selected.
 MAX_LINE_BYTES = 1024 * 1024
 
@@ -65,39 +67,26 @@ class MatchingLineReader:
     def add(self, offset: int, data: bytes) -> Iterator[Part]:
         if not self._rest:
             self._start = offset
-        lines = _split(self._rest + data)
-        self._rest = lines.pop()
-        if len(self._rest) > MAX_LINE_BYTES:
-            lines.append(self._rest)
-            self._rest = b""
-        yield from self._select(lines)
+        data = self._rest + data
+        whole = data.rfind(b"\n") + 1
+        if len(data) - whole > MAX_LINE_BYTES:
+            whole = len(data)
+        self._rest = data[whole:]
+        yield from self._select(data[:whole])
 
     def finish(self) -> Iterator[Part]:
         rest, self._rest = self._rest, b""
-        yield from self._select([rest])
+        yield from self._select(rest)
 
-    def _select(self, lines: list[bytes]) -> Iterator[Part]:
-        """Returns the lines that match, and moves the position to the end of all these lines."""
-        found, start, position = list[bytes](), self._start, self._start
-        for line in lines:
-            if line and self._wanted in line:
-                found.append(line)
-            else:
-                if found:
-                    yield _joined(start, found)
-                found, start = [], position + len(line)
-            position += len(line)
-        if found:
-            yield _joined(start, found)
-        self._start = position
-
-
-def _joined(start: int, lines: list[bytes]) -> Part:
-    data = b"".join(lines)
-    return Part(start, start + len(data), data.decode("utf-8", "replace"))
-
-
-def _split(data: bytes) -> list[bytes]:
-    """Returns the lines with their line feeds. The last one has none and may be empty."""
-    *lines, rest = data.split(b"\n")
-    return [*(line + b"\n" for line in lines), rest]
+    def _select(self, data: bytes) -> Iterator[Part]:
+        """Returns the lines that match, and moves the position to the end of `data`."""
+        spans: list[tuple[int, int]] = []
+        for at, _ in find_matches(data, self._wanted, len(data)):
+            start, end = data.rfind(b"\n", 0, at) + 1, data.find(b"\n", at) + 1 or len(data)
+            if spans and spans[-1][1] >= start:
+                start, _ = spans.pop()
+            spans.append((start, end))
+        for start, end in spans:
+            text = data[start:end].decode("utf-8", "replace")
+            yield Part(self._start + start, self._start + end, text)
+        self._start += len(data)

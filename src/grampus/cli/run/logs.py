@@ -93,7 +93,7 @@ def logs(
     ] = None,
     since: Annotated[
         str | None,
-        typer.Option(metavar="TIME", help="Search runs created since then: 7d, 22:30, 2026-11-21."),
+        typer.Option(metavar="TIME", help="Search what has run since then: 7d, 22:30, 2026-11-21."),
     ] = None,
     until: Annotated[
         str | None, typer.Option(metavar="TIME", help="Search runs created before then.")

@@ -202,7 +202,8 @@ class OutputOperations(RunOperations):
                 for match in page.items:
                     print(match.run, match.task, match.text)
 
-        `workflow`, `since`, `until`: select runs, as in `runs`.
+        `workflow`, `until`: select runs, as in `runs`. Services are included.
+        `since`: searches the attempts that were running then, and all later ones.
 
         The search goes on only while you ask for pages. Check each page's `unsearched` for logs
         that are gone or can't be read now.

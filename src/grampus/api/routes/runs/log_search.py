@@ -24,7 +24,8 @@ MAX_SEARCHES = 8
     "/logs:search",
     operation_id="searchLogs",
     summary="Search the logs of many runs, newest first",
-    description="Selects runs as `GET /runs` does, but includes those that tasks have started. Each"
+    description="Selects runs as `GET /runs` does, but includes services and the runs that tasks"
+    " have started, and `since` includes earlier runs that were still active then. Each"
     " page searches for up to a second, so continue until `next` is null.",
     openapi_extra={"parameters": [PARAM_DOC]},
 )
@@ -51,6 +52,7 @@ async def search_logs(
         raise Overloaded(f"this server is running {MAX_SEARCHES} searches of logs: try again soon")
     searches.add(search := LogSearch(shared.backend, grep, limit, lambda: len(searches)))
     try:
-        return await search.read_page(replace(wanted, has_sub_runs=True), start)
+        active = replace(wanted, has_unlisted=True, since=None, active_since=wanted.since)
+        return await search.read_page(active, start)
     finally:
         searches.remove(search)

@@ -171,9 +171,12 @@ class RunQueries:
         """Returns runs with a `seq` below `before`, the newest first. Excludes runs of services,
         and runs that tasks of other runs have started, unless `wanted` names their workflow or
         their parent."""
-        only = "" if wanted.workflow is not None else NO_ENDPOINT
-        if only and wanted.parent is None and not wanted.has_sub_runs:
-            only = _LISTED
+        if wanted.workflow is not None:
+            only = ""
+        elif wanted.has_unlisted:
+            only = "1"
+        else:
+            only = _LISTED if wanted.parent is None else NO_ENDPOINT
         if wanted.workflow is None:
             only += only_visible(wanted.visible)
         elif not wanted.visible.has(wanted.workflow):

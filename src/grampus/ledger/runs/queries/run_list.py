@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.definition.labels import NO_LABELS, Labels
+from grampus.domain.run import FINAL_RUN, RunState
 from grampus.storage.sqlite import Database
 
 #: Params are compared only in this many of the newest runs of the workflow.
@@ -50,8 +51,11 @@ class RunFilter(Struct, frozen=True, kw_only=True):
     labels: Labels = NO_LABELS
     #: Only runs that no rerun has replaced.
     is_current: bool = False
-    #: Includes the runs that tasks of other runs have started, even without `workflow` or `parent`.
-    has_sub_runs: bool = False
+    #: Includes the runs of services, and those that tasks of other runs have started, even without
+    #: `workflow` or `parent`.
+    has_unlisted: bool = False
+    #: Only runs that hadn't ended by this time, in wall ms.
+    active_since: int | None = None
 
 
 EVERY_RUN = RunFilter()
@@ -88,6 +92,8 @@ def find_runs(
         below = min(below, _first_seq(db, wanted.until + MAX_DISORDER_MS))
     if wanted.since is not None:
         least = _first_seq(db, wanted.since - MAX_DISORDER_MS)
+    if wanted.active_since is not None:
+        least = max(least, _first_active(db, wanted.active_since))
     if not wanted.params:
         return _read_rows(db, select, wanted, limit, least, below, only)
     oldest = db.value(
@@ -118,6 +124,7 @@ def _read_rows(
         ("seq < ?", below),
         ("seq >= ?", least or None),
         ("created >= ?", wanted.since),
+        (f"coalesce(ended, {_MAX}) >= ?", wanted.active_since),
         ("created < ?", wanted.until),
         ("id IN (SELECT run FROM origin WHERE owner = ? AND owner != '')", wanted.backfill),
     ):
@@ -155,6 +162,14 @@ def _first_seq(db: Database, time: int) -> int:
         else:
             low = seq + 1
     return int(low)
+
+
+def _first_active(db: Database, time: int) -> int:
+    """Returns the lowest `seq` of the runs that hadn't ended by `time`."""
+    sql = "SELECT min(seq) FROM run WHERE state = ?"
+    found = [db.value(sql, (state.value,)) for state in RunState if state not in FINAL_RUN]
+    found.append(db.value("SELECT min(+seq) FROM run WHERE ended >= ?", (time,)))
+    return int(min((seq for seq in found if seq is not None), default=_MAX))
 
 
 def _param_matcher(wanted: Sequence[tuple[str, str]]) -> Callable[[bytes], bool]:
