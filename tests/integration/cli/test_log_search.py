@@ -148,15 +148,15 @@ def test_since_covers_whatever_was_running_then(tmp_path: Path) -> None:
         await node.apply(api_node.shell("w", "early", "long"))
         await node.staff()
         run = await node.start("w")
-        await node.finish(await node.begin(run, 0))
+        await node.finish(await node.begin(run, 0), stdout=4)
         long = await node.begin(run, 1)
         for task in ("early", "long"):
             node.shelf.write(task, b"hit\n")
         before = SystemClock().now() - 1000
         assert await tasks_since(before) == ["early", "long"]
-        assert await tasks_since(before + 3_600_000) == ["long"]
-        await node.finish(long)
-        assert await tasks_since(before + 3_600_000) == []
+        assert await tasks_since(before + 7_200_000) == ["long"]
+        await node.finish(long, stdout=4)
+        assert await tasks_since(before + 7_200_000) == []
 
     api_node.play_live(tmp_path, scenario)
 
