@@ -17,8 +17,7 @@ from grampus.domain.required_version import NEW_FEATURES, Feature, newest_used
 from grampus.domain.strict_rules import has_conditions
 from grampus.domain.task_options import PLAIN_TASK, TASK_OPTIONS
 from grampus.domain.training.gangs import declared_lease
-from grampus.domain.values.export import EXPORT_CALL
-from grampus.domain.workflow import HOLDOUT_CALL, Python, Task, Workflow
+from grampus.domain.workflow import EXPORT_CALL, HOLDOUT_CALL, Python, Task, Workflow
 
 #: Earlier workers lack these functions.
 _CALL_VERSIONS = {HOLDOUT_CALL: 12, EXPORT_CALL: 14}

@@ -38,6 +38,8 @@ REPORT_FILE = "report.html"
 RESULT_CALL = "grampus.tasks.expressions:result"
 #: The function of the tasks that predict a holdout.
 HOLDOUT_CALL = "grampus.serving.holdout_task:predict"
+#: The function of the tasks that convert a result to a table file.
+EXPORT_CALL = "grampus.tasks.tables.export:export"
 #: Maximum size of a definition, in bytes.
 CONTENT_LIMIT = 8 * 1024 * 1024
 

@@ -20,7 +20,7 @@ from grampus.domain.scalars.database_values import decode_marked
 from grampus.domain.templates.ended_task import EndedTask
 from grampus.domain.templates.references import FILES_INPUT, ITEM
 from grampus.domain.templates.template import tick_scope
-from grampus.domain.workflow import Shell, Sql, Task
+from grampus.domain.workflow import EXPORT_CALL, Python, Shell, Sql, Task
 from grampus.tasks.secret_values import SecretValues
 from grampus.tasks.values.encoding import decode
 from grampus.tasks.values.equal_paths import equal_paths
@@ -109,11 +109,17 @@ def load_inputs(spec: Spec) -> dict[str, Any]:
         data = item.data if item.path is None else Path(item.path).read_bytes()
         assert data is not None
         # The user's code gets plain strings, because many libraries refuse subclasses.
-        if item.encoding == "json" and isinstance(spec.task.action, Sql | Shell):
+        if item.encoding == "json" and _reads_marks(spec.task):
             values[name] = decode_marked(data)
         else:
             values[name] = decode(item.encoding, data)
     return values
+
+
+def _reads_marks(task: Task) -> bool:
+    action = task.action
+    is_export = isinstance(action, Python) and action.call == EXPORT_CALL
+    return is_export or isinstance(action, Sql | Shell)
 
 
 def _load_pickles(spec: Spec, names: list[str]) -> dict[str, Any]:

@@ -179,3 +179,12 @@ def test_without_a_worker_it_gives_up_and_a_later_try_goes_on(node, run, tmp_pat
         assert client.download_table(run, "spy", file, format="spreadsheet") == len(
             file.read_bytes()
         )
+
+
+def test_the_rows_of_a_sql_task_keep_their_types(node):
+    query = {"sql": {"url": "sqlite://", "statement": "SELECT x'00ff' AS raw, 'AP8=' AS text"}}
+    flow = json.dumps({"workflow": "etl_query", "tasks": {"query": query}})
+    with node.ground.client(PATIENCE) as client:
+        run = client.start(node.ground.write("query.yaml", flow), wait=True)
+    printed = node.ground.cli("run", "result", run.id, "query", "-o", "csv")
+    assert printed.stdout == "raw,text\n00ff,AP8=\n", printed.stderr

@@ -11,8 +11,10 @@ from typing import NamedTuple
 
 import pytest
 
+from grampus.domain.scalars.database_values import decode_marked, encode_marked
 from grampus.domain.values.export import FILE
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.sql.rows import as_objects
 from grampus.tasks.tables import export as exporting
 
 pytestmark = pytest.mark.serving
@@ -284,3 +286,17 @@ def test_parquet_drops_no_time_of_day_inside_a_cell(nest):
     assert parquet([{"a": nest(NOON)}, {"a": None}]) == {"a": [nest(NOON), None]}
     with pytest.raises(TaskFailure, match="mixes dates and times"):
         parquet([{"a": nest(NOON.date())}, {"a": None}, {"a": nest(NOON)}])
+
+
+def test_the_rows_of_a_database_get_their_types_back():
+    columns = {
+        "money": [Decimal("9.50"), Decimal("120.00")],
+        "raw": [b"\0\xff", None],
+        "real": [1.5, float("inf")],
+        "text": ["9.50", "AP8="],
+        "many": [[Decimal("0.1")], []],
+    }
+    rows = as_objects(list(columns), zip(*columns.values(), strict=True), "postgresql")
+    stored = decode_marked(encode_marked(rows))
+    assert parquet(stored) == columns
+    assert cells(stored)[1][:4] == ["9.50", "00ff", "1.5", "9.50"]

@@ -9,12 +9,11 @@ from __future__ import annotations
 from typing import Literal
 
 from grampus.domain.definition.import_path import IMPORT_PATH
-from grampus.domain.workflow import Param, Python, Task, Workflow
+from grampus.domain.workflow import EXPORT_CALL, Param, Python, Task, Workflow
 
 #: `spreadsheet` is CSV with a byte order mark, in which no text is a formula.
 TableFormat = Literal["csv", "spreadsheet", "parquet"]
 
-EXPORT_CALL = "grampus.tasks.tables.export:export"
 #: Its task, the param that stands for the result, and the file that it keeps.
 TASK, RESULT, FILE = "export", "result", "grampus-table.bin"
 #: The deadline of the run, and how long its file is kept.

@@ -11,6 +11,7 @@ from typing import Any, BinaryIO
 from grampus.domain.values.export import FILE, TableFormat
 from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.tables.cells import Csv
+from grampus.tasks.tables.database_rows import with_own_types
 from grampus.tasks.tables.kinds import Table, as_table
 
 #: A table is converted in slices of so many cells, which limits the memory that this takes.
@@ -18,7 +19,7 @@ CSV_CELLS, PARQUET_CELLS = 500_000, 4_000_000
 
 
 def export(value: Any, format: TableFormat) -> None:
-    table = as_table(value)
+    table = as_table(with_own_types(value))
     try:
         with open(FILE, "wb") as file:
             if format == "parquet":
