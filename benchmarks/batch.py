@@ -29,7 +29,7 @@ def numbers() -> list[int]:
 def clock(number: int) -> float:
     return time.process_time()
 
-@workflow
+@workflow(reuse=False)
 def separate():
     clock.options(batch={BATCH}).map(numbers())
 

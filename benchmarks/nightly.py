@@ -76,7 +76,9 @@ def source(
         lines.append(f"@task{options}" if is_workflow else "")
         lines.append(f"def {name}(df):\n    {before}\n    return {expression}\n")
         chain = f"{name}({chain})"
-    lines.append(f"@workflow\ndef nightly():\n    {chain}" if is_workflow else f"print({chain})")
+    lines.append(
+        f"@workflow(reuse=False)\ndef nightly():\n    {chain}" if is_workflow else f"print({chain})"
+    )
     return "\n".join(lines) + "\n"
 
 

@@ -45,7 +45,7 @@ def numbers(count: int) -> list[int]:
 def double(number: int) -> int:
     return 2 * number
 
-@workflow
+@workflow(reuse=False)
 def reuse(count: int = 0):
     double.options(reuse=True).map(numbers.options(reuse=True)(count))
 
@@ -53,7 +53,7 @@ def reuse(count: int = 0):
 def batches(count: int = 0):
     double.options(batch={BATCH}).map(numbers(count))
 
-@workflow
+@workflow(reuse=False)
 def isolated(count: int = 0):
     double.map(numbers(count))
 """

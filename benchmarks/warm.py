@@ -33,13 +33,13 @@ from grampus import task, workflow
 def nothing(before=None):
     return None
 
-@workflow
+@workflow(reuse=False)
 def chain_{count}():
     last = nothing()
     for _ in range({count} - 1):
         last = nothing(last)
 
-@workflow
+@workflow(reuse=False)
 def fan_{wide}():
     for _ in range({wide}):
         nothing()
@@ -52,7 +52,7 @@ from grampus import task, workflow
 def step():
     pandas.DataFrame({{"n": range(100)}}).to_csv({path!r})
 
-@workflow
+@workflow(reuse=False)
 def {name}():
     step()
 """
