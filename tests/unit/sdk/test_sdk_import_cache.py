@@ -125,6 +125,7 @@ def test_an_edit_a_variable_and_a_link_are_noticed(checkout, monkeypatch):
         "os.environ['STAGE'] = 'set'",
         "with at_publish(): pass",
         "import company_library",
+        "import ctypes; ctypes.CDLL(None).getppid()",
     ],
 )
 def test_a_file_with_other_effects_is_always_imported(checkout, monkeypatch, top):
@@ -169,3 +170,13 @@ def test_a_cache_that_cannot_be_used_is_ignored(checkout, fault):
         file.parent.rmdir()
         file.parent.touch()
     assert checkout.imported() == "a"
+
+
+def test_a_new_file_beside_the_requirements_is_noticed(checkout):
+    checkout.write("env/pyproject.toml", '[project]\nname = "e"\ndependencies = ["six"]')
+    checkout.flow("b", "value = 1")
+    text = (checkout.root / "b.py").read_text()
+    checkout.write("b.py", text.replace("@workflow", "@workflow(requires='env/pyproject.toml')"))
+    checkout.load()
+    checkout.write("env/uv.toml", "#")
+    assert checkout.load()[0] == checkout.load(skips=False)[0]

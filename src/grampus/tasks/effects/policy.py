@@ -68,6 +68,8 @@ Column = Mapping[Kind, Counts]
 GRAPH: Column = {kind: rule.graph for kind, rule in POLICY.items()}
 CONSTANT: Column = {kind: rule.constant for kind, rule in POLICY.items()}
 #: An import with one of these is never skipped by a deployment, although a graph may come from it.
-REPEATED: Column = dict.fromkeys((Kind.SIGNAL, Kind.WRITE, Kind.FOLDER, Kind.SETTINGS), YES)
+REPEATED: Column = dict.fromkeys(
+    (Kind.SIGNAL, Kind.WRITE, Kind.FOLDER, Kind.SETTINGS, Kind.COMPILED), YES
+)
 FORK: Column = {kind: rule.fork for kind, rule in POLICY.items()}
 REPLAY: Column = {kind: rule.replay for kind, rule in POLICY.items()}

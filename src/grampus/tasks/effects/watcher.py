@@ -40,11 +40,14 @@ class Watcher:
         column: Column,
         report: Callable[[Effect], None],
         on_library: Callable[[bool], None] = lambda _: None,
+        also: Column | None = None,
     ) -> None:
         """Calls `report` for the effects that count in `column`, usually before they happen.
-        `on_library` gets True when the import of a library begins, and False when it has ended."""
+        `on_library` gets True when the import of a library begins, and False when it has ended.
+        The effects in `also` are reported if it comes across them, but it doesn't look for them."""
         self._on_library = on_library
-        self.own, self._column, self._report = own, column, report
+        self.own, self._column, self._report = own, {**column, **(also or {})}, report
+        self._seeks_compiled = bool(column[Kind.COMPILED])
         self.generators = Generators()
         self.compiled = CompiledCalls(own)
         self._thread = get_ident()
@@ -218,7 +221,7 @@ class Watcher:
     def _on_extension(self, module: str) -> None:
         known = len(self.compiled.libraries)
         self.compiled.on_extension(module)
-        if self._column[Kind.COMPILED] and len(self.compiled.libraries) > known:
+        if self._seeks_compiled and len(self.compiled.libraries) > known:
             self._searched = 0
             frame: FrameType | None = sys._getframe()
             while frame is not None:
@@ -228,7 +231,7 @@ class Watcher:
 
     def _on_exec(self, code: object) -> None:
         """NumPy alone isn't worth profiling a long run, so its clock counts wherever it is."""
-        if self._column[Kind.COMPILED] and isinstance(code, CodeType):
+        if self._seeks_compiled and isinstance(code, CodeType):
             if self.own.is_module("?", code.co_filename) and names_numpy_clock(code):
                 file = os.path.basename(code.co_filename)
                 self._add(Effect(Kind.CLOCK, f"reads a clock with NumPy in {file}"))

@@ -1,9 +1,9 @@
 """Remembers what a project's Python files declare, so that a deployment needn't import them again.
 
 Rule: a file is skipped only if nothing that its import could have seen has changed: the modules and
-files that it opened, the project's other data files, the folders that imports search, the libraries
-and the environment. A file with any other effect is always imported. Packing, checking and the
-comparison with the cluster happen every time.
+files that it opened, the project's other data files and their folders, the folders that imports
+search, the libraries and the environment. A file with any other effect is always imported. Packing,
+checking and the comparison with the cluster happen every time.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import stat
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from pathlib import Path
 from types import ModuleType
@@ -84,8 +84,7 @@ class ImportCache:
         with recording_reads(Path(path.anchor)) as reads:
             found, problems = load(effects)
         modules = self._note_reads(map(str, reads))
-        folders = (each for each in path.parents if each.is_relative_to(self._root))
-        self._shared_paths.update(sys.path_importer_cache, map(str, folders))
+        self._shared_paths.update(sys.path_importer_cache, self._folders_of([path]))
         is_outside = blocks != BLOCKS.begun or not all(map(_is_read_in_project, effects))
         self._is_tainted |= is_outside and self._has_libraries
         if not (problems or is_outside or self._is_tainted) and environment == _environment():
@@ -110,12 +109,19 @@ class ImportCache:
             self._shared_paths.add(path)
         return modules
 
-    def save(self, data_files: Iterable[Path]) -> None:
-        """`data_files` are those of the project. Compiled code may have read them unseen."""
+    def _folders_of(self, files: Iterable[Path]) -> set[str]:
+        """Returns the project's folders that lead to these files."""
+        above = {each for file in files for each in file.parents}
+        return {str(each) for each in above if each.is_relative_to(self._root)}
+
+    def save(self, data_files: Collection[Path]) -> None:
+        """`data_files` are those of the project. Compiled code may have read them unseen, and
+        Grampus looks for files such as `uv.lock` beside them."""
         if self._new.entries == self._old.entries:
             return
         modules = (vars(each).get("__file__") for each in _modules())
         paths = {*self._shared_paths, *map(str, data_files), *filter(None, modules)}
+        paths |= self._folders_of(data_files)
         if (stamps := self._stamps(paths - self._old.shared.keys())) is not None:
             self._new.shared = self._old.shared | stamps
             with suppress(OSError, UnicodeError):  # A read-only home, or a name that isn't UTF-8.

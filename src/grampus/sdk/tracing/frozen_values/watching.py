@@ -38,7 +38,7 @@ class _Recording:
     def __init__(self, own: OwnFiles, column: Column, seen: set[Effect] | None = None) -> None:
         """`seen` gets every effect, also those that only make a deployment repeat the import."""
         self._column, self.seen = column, set() if seen is None else seen
-        self.watcher = Watcher(own, {**column, **REPEATED}, self._add)
+        self.watcher = Watcher(own, column, self._add, also=REPEATED)
         self.effects: dict[object, Effect] = {}
 
     def _add(self, effect: Effect) -> None:
