@@ -95,7 +95,8 @@ class User:
             given = f"{{{{ tasks.s{at - 1}.output }}}}" if at else 0
             call = {"call": f"flow:s{at}", "args": {"x": given}}
             own_env = env | options.get("env", {})
-            tasks[f"s{at}"] = {"python": call, "reuse": reuse, **options, "env": own_env}
+            usual = {"python": call, "reuse": reuse, "scratch": ["given.txt"]}
+            tasks[f"s{at}"] = {**usual, **options, "env": own_env}
         files = {"flow.py": source, "given.txt": "given", **(files or {})}
         for file, text in files.items():
             (folder / file).write_text(text)
