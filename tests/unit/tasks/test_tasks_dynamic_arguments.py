@@ -103,3 +103,12 @@ def test_a_union_takes_the_first_model_that_fits_and_reports_a_refusal():
     assert (window.end, named, given["length"]) == (date(2026, 5, 6), Named("a"), "48h")
     with pytest.raises(InvalidModelError, match="other"):
         convert([{"other": 1}])
+
+
+def test_another_folder_may_begin_with_the_number_of_the_own_one():
+    folders = OwnFolders("/copies/1")
+    others = ['File "/copies/19/flow.py"', 'File "/copies/1.kept/flow.py"']
+    assert encode_arguments(others, {}, folders).encoding == "json"
+    for own in ("/copies/1", "/copies/19 /copies/1/a"):
+        with pytest.raises(ValueError, match="names a folder"):
+            encode_arguments([own], {}, folders)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import io
 import os
 import pickle
+import re
 import stat
 from collections.abc import Callable, Mapping, Sequence
 from contextvars import ContextVar
@@ -139,11 +140,16 @@ def encode_arguments(
         raise ValueError(f"{text}. Pass plain data, or create it inside the task") from error
     finally:
         _referenced.reset(token)
-    if any(folder and os.fsencode(folder) in data for folder in (folders.work, folders.received)):
+    if any(folder and _names(data, folder) for folder in (folders.work, folders.received)):
         raise ValueError(
             "names a folder that only the workflow function has. Pass a Path, not a str"
         )
     return Arguments(encoding, data, tuple(futures))
+
+
+def _names(data: bytes, folder: str) -> bool:
+    """Workers number their folders, and a traceback from `12` or `1.kept` doesn't name `1`."""
+    return re.search(re.escape(os.fsencode(folder)) + rb"(?!\d|\.kept)", data) is not None
 
 
 def _pickle(value: object, folders: OwnFolders) -> bytes:
