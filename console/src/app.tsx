@@ -6,6 +6,7 @@ import { ConnectionBar } from "./frame/connection_bar"
 import { Header } from "./frame/header"
 import { KeyHelp } from "./frame/key_help"
 import { SectionPages } from "./frame/section_pages"
+import { UnseenError } from "./frame/unseen_error"
 import { arrival } from "./login/arrival"
 import { InvitationForm } from "./login/invitation_form"
 import { LoginForm } from "./login/login_form"
@@ -69,6 +70,7 @@ function Pages() {
   return (
     <>
       <KeyHelp />
+      <UnseenError />
       <Header />
       <ConnectionBar />
       <SectionPages />

@@ -68,5 +68,8 @@ def test_an_admin_from_the_provider_invites_a_viewer(site: Site, tabs: Tabs) -> 
     expect(page.get_by_text(re.compile(r"^grampus_\w+$"))).to_be_visible()
 
     admin.get_by_role("button", name="Done").click()
+    admin.get_by_role("button", name="Grant /data/etl").click()
+    admin.get_by_role("button", name="Grant role").click()
+    expect(admin.get_by_role("dialog").get_by_role("alert")).to_contain_text("is already admin")
     admin.goto("/#/audit?user=bo")
     expect(admin.get_by_role("link", name="acceptInvitation")).to_be_visible()

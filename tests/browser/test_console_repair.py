@@ -31,6 +31,17 @@ tasks:
   count: {shell: echo old}
   send: {shell: 'false', after: count}
 """
+REGIONS = """
+workflow: regions
+schedule: {cron: '0 2 * * *', end: '2026-03-31', params: {region: eu}}
+params: {region: us}
+tasks:
+  load:
+    map: [0, 1, 0]
+    max_failed: 1
+    pool: warehouse
+    shell: exit {{ item }}
+"""
 
 
 def publish(client, file, text):
@@ -76,3 +87,54 @@ def test_a_retry_asks_before_it_keeps_the_result_of_changed_code(site, tabs, tmp
     expect(start).to_be_disabled()
     keep.check()
     expect(start).to_be_enabled()
+
+
+def test_a_start_a_retry_and_a_backfill_run_what_they_show(site, tabs, tmp_path):
+    def lose_the_response(route):
+        route.fetch()
+        route.abort()
+
+    with site.client() as client:
+        client.pools.set("warehouse", 2, rate="600/1m")
+        publish(client, tmp_path / "regions.yaml", REGIONS)
+        page = tabs.open("/workers")
+        dialog = page.get_by_role("dialog")
+        page.get_by_role("button", name="Edit pool warehouse").click()
+        dialog.get_by_label("Slots").fill("3")
+        dialog.get_by_role("button", name="Save").click()
+        expect(page.locator(".pool")).to_contain_text("0 of 3 slots used, rate 600/1m")
+
+        page.goto("/#/workflows/regions")
+        page.route("**/api/v1/runs", lose_the_response)
+        page.get_by_role("button", name="New run").click()
+        dialog.get_by_role("button", name="Start run").click()
+        page.wait_for_url("**/runs/*")
+        (run,) = client.runs("regions")
+        client.wait(run.id)
+
+        page.goto(f"/#/runs/{run.id}/load")
+        page.get_by_role("button", name="Retry failed elements…").click()
+        dialog.get_by_role("button").last.click()
+        expect(dialog).to_be_hidden()
+        client.wait(run.id)
+        assert [len(client.task(run.id, f"load.{n}").attempts) for n in range(3)] == [1, 2, 1]
+
+        page.goto("/#/workflows/regions?show=calendar")
+        page.get_by_role("button", name="Backfill…").click()
+        for end in "From", "To":
+            dialog.get_by_label(end, exact=True).fill("2026-03-02")
+        dialog.get_by_text("Params for every run").click()
+        expect(dialog.get_by_label("region")).to_have_value("eu")
+        dialog.get_by_label("region").fill("us")
+        dialog.get_by_role("button", name="Start backfill").click()
+        expect(page.get_by_role("main")).to_contain_text("region=us")
+
+
+def test_a_sleeping_workbench_can_be_woken(tabs):
+    asleep = {"stopped": False, "replicas": 0, "ready": 0, "scaling": "0 to 1", "members": []}
+    page = tabs.new()
+    page.route("**/services/grampus.workbench", lambda route: route.fulfill(json=asleep))
+    page.route("**/api/v1/workbench", lambda route: route.fulfill(json={}))
+    page.goto("/#/notebooks")
+    with page.expect_request("**/api/v1/workbench"):
+        page.get_by_role("button", name="Wake the Workbench").click()

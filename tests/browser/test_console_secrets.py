@@ -90,6 +90,12 @@ def test_password_of_a_connection(site: Site, tabs: Tabs) -> None:
     assert PASSWORD not in fields_of(page)
     with site.client() as client:
         assert [each.kind for each in client.connections.list()] == ["sql"]
+    for port, shown in ((5433, "etl:***@"), (5434, "etl@")):
+        page.get_by_role("button", name="Replace warehouse").click()
+        dialog.get_by_label("URL").fill(f"postgresql://etl@db.example.org:{port}/dw")
+        dialog.get_by_label("Remove the stored password").set_checked(shown == "etl@")
+        dialog.get_by_role("button", name="Save").click()
+        expect(page.get_by_text(f"postgresql://{shown}db.example.org:{port}/dw")).to_be_visible()
 
 
 def test_backup_key_is_saved_and_opens_locked_secrets(site: Site, tabs: Tabs) -> None:

@@ -10,7 +10,7 @@ import httpx
 import pytest
 from playwright.sync_api import Route, expect
 
-from grampus.domain.service import confirmation_advice
+from grampus.domain.service import confirmation_advice, rejection_actions
 from grampus.server.preflight.rules import refuse
 from tests.browser.conftest import Site, Tabs
 from tests.browser.made_up_api import answer_with, read
@@ -225,6 +225,10 @@ def test_long_ids_and_output_names_of_records_stay_in_their_place(
     assert last_cell.evaluate(right_edge) <= page.viewport_size["width"]
 
 
+def rejection(reason: str) -> dict[str, object]:
+    return {"rejected": reason, "actions": rejection_actions("churn", reason, "")}
+
+
 def test_a_held_version_shows_its_findings_and_examples(
     site: Site, tabs: Tabs, services: Services
 ) -> None:
@@ -236,7 +240,7 @@ def test_a_held_version_shows_its_findings_and_examples(
     }  # fmt: skip
     page = tabs.new()
     for path, fields in {
-        "services/churn": {"preflight": findings, "rejected": confirmation_advice("churn")},
+        "services/churn": {"preflight": findings, **rejection(confirmation_advice("churn"))},
         "services/churn/records": {"differences": [example, example | {"revision": 9}]},
     }.items():
         answer_with(page, path, read(site, path) | fields)
@@ -245,10 +249,9 @@ def test_a_held_version_shows_its_findings_and_examples(
     expect(panel).to_contain_text("on 97 of 100 recorded requests")
     expect(panel.get_by_role("cell")).to_have_text(["order-17", MARKUP, "stays", "leaves"])
     expect(page.get_by_role("button", name="Serve anyway")).to_be_visible()
-    expect(page.locator(".alert")).to_contain_text("deliberate, click Serve anyway")
 
-    broken = {"rejected": refuse("churn", "it returned NaN").reason}
+    broken = rejection(refuse("churn", "it returned NaN").reason + ". More words follow")
     answer_with(page, "services/churn", read(site, "services/churn") | broken)
     page.reload()
-    expect(page.locator(".alert")).to_contain_text("NaN. To serve it anyway, click Serve anyway")
+    expect(page.locator(".alert")).to_contain_text("it returned NaN")
     expect(page.get_by_role("button", name="Serve anyway")).to_be_visible()

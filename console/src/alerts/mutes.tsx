@@ -1,4 +1,3 @@
-import { useMutation } from "@tanstack/react-query"
 import { useState } from "react"
 import { address, send } from "../api/http"
 import { useMayAs } from "../api/me"
@@ -6,6 +5,7 @@ import { refresh } from "../api/queries"
 import type { MuteList } from "../api/types"
 import { Until } from "../parts/live"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import { Mark } from "../states/mark"
 
 /** For how long workflows can be muted here, in seconds. */
@@ -22,7 +22,7 @@ export function Mutes({ mutes }: { mutes: MuteList["items"] }) {
   const [workflows, setWorkflows] = useState("")
   const [seconds, setSeconds] = useState<number>(7_200)
   const mayChange = useMayAs("operator")
-  const mute = useMutation({
+  const mute = useChange({
     mutationFn: (body: { workflows: string; seconds: number }) =>
       send(address(["alerts", "mutes"]), { method: "PUT", body }),
     onSuccess: () => setWorkflows(""),

@@ -1,4 +1,3 @@
-import { useMutation } from "@tanstack/react-query"
 import { useState } from "react"
 import { address, send } from "../api/http"
 import { useMayAs } from "../api/me"
@@ -7,6 +6,7 @@ import type { AlertRule, WorkflowSearch } from "../api/types"
 import { ActionButton } from "../parts/action_button"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import { href, workflowPath } from "../routes/hash"
 import { LabelSelect } from "../workflow/labels"
 import { EVENTS, type OwnRule } from "./present"
@@ -100,7 +100,7 @@ function AddRule({ channels, onClose }: { channels: string[]; onClose: () => voi
     every: false,
   })
   const labels = { ...(tag && { tags: [tag] }), ...(owner && { owners: [owner] }) }
-  const add = useMutation({
+  const add = useChange({
     mutationFn: () =>
       send(address(["alerts", "rules"]), { body: { on, to, workflows, ...labels } }),
     onSuccess: onClose,

@@ -1,10 +1,10 @@
-import { useMutation } from "@tanstack/react-query"
 import { useEffect } from "react"
 import { address, send } from "../api/http"
 import { useMayAs } from "../api/me"
 import { refresh, useRead } from "../api/queries"
 import type { NotificationDetail } from "../api/types"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import { State } from "../states/mark"
 import { lookOf } from "./present"
 
@@ -13,7 +13,7 @@ const WAIT_MS = 500
 /** Sends a test message to a channel, and says whether the receiver has taken it. */
 export function SendTest({ to }: { to: string }) {
   const mayChange = useMayAs("admin")
-  const test = useMutation({
+  const test = useChange({
     mutationFn: () => send<{ id: number }>(address(["alerts", "notifications"]), { body: { to } }),
   })
   const path = test.data ? address(["alerts", "notifications", test.data.id]) : null

@@ -10,14 +10,14 @@ const RETRY_MS = 1_000
 const isUnknown = (error: unknown): error is Problem =>
   error instanceof Problem && (error.status === 504 || error.status === 0)
 
-/** Reads a run until the server answers. */
-async function lookAt(run: string): Promise<void> {
+/** Reads a run until the server answers. Returns false if there is no such run. */
+async function lookAt(run: string): Promise<boolean> {
   for (;;) {
     try {
       await read(address(["runs", run]))
-      return
+      return true
     } catch (error) {
-      if (error instanceof Problem && error.status === 404) return
+      if (error instanceof Problem && error.status === 404) return false
       await new Promise((resolve) => setTimeout(resolve, connection.pause(RETRY_MS)))
     }
   }
@@ -78,9 +78,19 @@ export const answerQuestion = (
     fields,
   })
 
+/** Starts the run `id`. If the response is lost but the run exists, that is a success. */
+async function start(id: string, request: object): Promise<void> {
+  try {
+    await send(address(["runs"]), { body: { ...request, id } })
+  } catch (error) {
+    if (!isUnknown(error) || !(await lookAt(id))) throw error
+  } finally {
+    await refresh()
+  }
+}
+
 /** Starts the run whose plan was made for `request`. */
-export const startRerun = (id: string, request: object): Promise<unknown> =>
-  change(id, address(["runs"]), { ...request, id })
+export const startRerun = (id: string, request: object): Promise<unknown> => start(id, request)
 
 /** Starts a run with the ID `id`. Without `when`, its tick is now. */
 export const startRun = (
@@ -88,4 +98,4 @@ export const startRun = (
   workflow: string,
   params: Record<string, unknown>,
   when: SameTick = {},
-): Promise<unknown> => change(id, address(["runs"]), { id, workflow, params, ...when })
+): Promise<unknown> => start(id, { workflow, params, ...when })

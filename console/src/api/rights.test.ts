@@ -1,5 +1,5 @@
 import { expect, test } from "vitest"
-import { allows } from "./rights"
+import { allows, loweredBy } from "./rights"
 
 const grants = [
   { role: "operator", pattern: "etl_*" },
@@ -22,4 +22,12 @@ test("a pattern has to lie within a grant, and no name means any", () => {
 test("what belongs to Grampus is for admins", () => {
   expect(allows(grants, "viewer", "grampus.workbench")).toBe(false)
   expect(allows([{ role: "admin", pattern: "*" }], "viewer", "grampus.workbench")).toBe(true)
+})
+
+test("only a lower role on the same pattern takes rights away", () => {
+  const held = { role: "author", pattern: "etl_*" }
+  expect(loweredBy([held], { role: "viewer", pattern: "etl_*" })).toBe(held)
+  expect(loweredBy([held], { role: "viewer", pattern: "*" })).toBeUndefined()
+  expect(loweredBy([{ ...held, role: "viewer" }], held)).toBeUndefined()
+  expect(loweredBy([held], held)).toBeUndefined()
 })

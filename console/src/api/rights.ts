@@ -24,6 +24,14 @@ export function allows(grants: Grant[], role: Role, name?: string): boolean {
   )
 }
 
+/** The grant that `wanted` would replace with a lower role, if there is one. */
+export const loweredBy = (grants: Grant[], wanted: Grant): Grant | undefined =>
+  grants.find(
+    ({ role, pattern }) =>
+      pattern === wanted.pattern &&
+      ROLES.indexOf(role as Role) > ROLES.indexOf(wanted.role as Role),
+  )
+
 /** The shortest pattern on which the grants include `role`, as the default of a form. */
 export const widestPattern = (grants: Grant[], role: Role): string | undefined =>
   grants

@@ -673,6 +673,8 @@ export interface components {
             };
             /** @default null */
             if_revision: number | null;
+            /** @default [] */
+            keep: ("url" | "password" | "header" | "routing_key")[];
             kind: string;
         };
         CopyReportRequest: {
@@ -3226,6 +3228,8 @@ export interface components {
             url: string;
         };
         ServiceAnswer: {
+            /** @default [] */
+            actions: ("retry" | "finish")[];
             alias: string;
             alias_rejected: string;
             /** Format: date-time */
@@ -3262,6 +3266,8 @@ export interface components {
             version: number;
         };
         ServiceDetailAnswer: {
+            /** @default [] */
+            actions: ("retry" | "finish")[];
             alias: string;
             alias_rejected: string;
             /** Format: date-time */

@@ -1,10 +1,10 @@
-import { useMutation } from "@tanstack/react-query"
 import { address, type Problem, send } from "../api/http"
 import { refresh } from "../api/queries"
 import type { BackfillPreview } from "../api/types"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { count } from "../parts/text"
+import { useChange } from "../parts/use_change"
 import { Notes } from "../rerun/plan"
 import { usePlan } from "../rerun/use_plan"
 import type { Range } from "./days"
@@ -19,7 +19,7 @@ interface AcceptProps {
 export function AcceptDialog({ schedule, range: [first, last], onClose }: AcceptProps) {
   const body = { workflow: schedule, first, last, only: "missing" }
   const plan = usePlan<BackfillPreview>("backfills:accept", { ...body, dry_run: true }, true)
-  const accept = useMutation<unknown, Problem>({
+  const accept = useChange<unknown, Problem>({
     mutationFn: () => send(address(["backfills:accept"]), { body }),
     onSuccess: onClose,
     onSettled: () => void refresh("schedules"),

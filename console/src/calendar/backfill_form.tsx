@@ -7,7 +7,7 @@ import { ProblemText } from "../parts/problem_text"
 import { count } from "../parts/text"
 import { Notes } from "../rerun/plan"
 import type { Param } from "../workflow/definition"
-import { byField, initialText, readTexts, type Texts } from "../workflow/form_values"
+import { byField, initialText, readTexts, type Texts, withDefaults } from "../workflow/form_values"
 import { Field, withoutFields } from "../workflow/start_form"
 import { Choice, Input, useBackfill } from "./backfill_start"
 import type { Range } from "./days"
@@ -28,7 +28,10 @@ interface BackfillFormProps {
 }
 
 /** Says what a backfill would do, starts it, and opens the list of its runs. */
-export function BackfillForm({ schedule, params, range, today, onClose }: BackfillFormProps) {
+export function BackfillForm(props: BackfillFormProps) {
+  const { schedule, range, today, onClose } = props
+  const scheduled = (schedule.schedule.params ?? {}) as Record<string, unknown>
+  const params = withDefaults(props.params, scheduled)
   const [first, setFirst] = useState(range[0])
   const [last, setLast] = useState(range[1])
   const [only, setOnly] = useState("missing")

@@ -1,11 +1,11 @@
 /** What the dialogs for a backfill and for a repair share. */
 
-import { useMutation } from "@tanstack/react-query"
 import { type InputHTMLAttributes, useState } from "react"
 import { address, type Problem, send } from "../api/http"
 import { refresh } from "../api/queries"
 import { newRunId } from "../api/run_id"
 import type { BackfillPreview } from "../api/types"
+import { useChange } from "../parts/use_change"
 import { usePlan } from "../rerun/use_plan"
 import { backfillRunsPath, go } from "../routes/hash"
 
@@ -15,7 +15,7 @@ export function useBackfill(body: object, isComplete: boolean) {
   const [id] = useState(() => `bf-${newRunId()}`)
   const [parallel, setParallel] = useState("1")
   const preview = usePlan<BackfillPreview>("backfills:preview", body, isComplete)
-  const start = useMutation<{ id: string }, Problem>({
+  const start = useChange<{ id: string }, Problem>({
     mutationFn: () =>
       send(address(["backfills"]), { body: { ...body, id, max_parallel: Number(parallel) } }),
     onSuccess: (started) => go(backfillRunsPath(started.id)),

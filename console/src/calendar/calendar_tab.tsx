@@ -93,7 +93,7 @@ export function CalendarTab({ schedule, params }: CalendarTabProps) {
         </div>
         {/* biome-ignore lint/a11y/noStaticElementInteractions: the days are buttons */}
         <div className="calendar" onKeyDown={onKeyDown}>
-          {months.map((month) => (
+          {months.toReversed().map((month) => (
             <section key={month.title} aria-label={month.title}>
               <h3>{month.title}</h3>
               <div className="calendar-month">

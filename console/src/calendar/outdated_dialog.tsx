@@ -1,4 +1,3 @@
-import { useMutation } from "@tanstack/react-query"
 import { useState } from "react"
 import { address, type Problem, send } from "../api/http"
 import { refresh } from "../api/queries"
@@ -6,6 +5,7 @@ import type { BackfillPreview, ScheduleAnswer } from "../api/types"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { count, number } from "../parts/text"
+import { useChange } from "../parts/use_change"
 import { Notes, withoutFlags } from "../rerun/plan"
 import { usePlan } from "../rerun/use_plan"
 import { localTime } from "../workflow/facts"
@@ -35,7 +35,7 @@ export function OutdatedDialog({ schedule, range, onClose }: OutdatedProps) {
     { ...wanted, dry_run: true },
     accepts,
   )
-  const accept = useMutation<unknown, Problem>({
+  const accept = useChange<unknown, Problem>({
     mutationFn: () => send(address(["backfills:accept"]), { body: wanted }),
     onSuccess: onClose,
     onSettled: () => void refresh("schedules"),

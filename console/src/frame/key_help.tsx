@@ -1,9 +1,9 @@
-import { useMutation } from "@tanstack/react-query"
 import { useState } from "react"
 import { logout } from "../api/login"
 import { changeTheme } from "../look/theme"
 import { Dialog } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import { go } from "../routes/hash"
 import { KEY_LIST } from "./key_list"
 import { useKeys } from "./keyboard"
@@ -12,7 +12,7 @@ import "./key_help.css"
 /** Binds the keys that act on every page. `?` shows the list of all keys, and the way out. */
 export function KeyHelp() {
   const [isOpen, setOpen] = useState(false)
-  const leave = useMutation({ mutationFn: logout })
+  const leave = useChange({ mutationFn: logout })
   useKeys({
     "g n": () => go("/"),
     "g r": () => go("/runs"),

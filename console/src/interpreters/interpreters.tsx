@@ -97,7 +97,7 @@ function Row({ interpreter, why, url }: RowProps) {
           method="DELETE"
           confirm={{
             title: `Stop the kernel of ${name}?`,
-            text: "Its variables will be lost. The saved notebook isn't affected.",
+            text: "A cell that is still running ends, and all variables are lost. The saved notebook isn't affected.",
             action: "Stop",
           }}
         />

@@ -1,4 +1,3 @@
-import { useMutation } from "@tanstack/react-query"
 import { useId, useState } from "react"
 import { address, send } from "../api/http"
 import { useMayAs } from "../api/me"
@@ -7,10 +6,11 @@ import type { Key, TxnAnswer } from "../api/types"
 import { Confirm } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { bytes, count, number } from "../parts/text"
+import { useChange } from "../parts/use_change"
 import { go, href } from "../routes/hash"
 import { isOfSystem } from "./folder"
 import { keysRoute } from "./listing"
-import { decodeValue, encodeValue } from "./value"
+import { decodeValue, encodeValue, withLineBreaksOf } from "./value"
 import "./open_key.css"
 
 const CHANGED =
@@ -71,11 +71,10 @@ interface ActionsProps {
 function Actions({ item, prefix, onEdit }: ActionsProps) {
   const [isAsking, setAsking] = useState(false)
   const mayChange = useMayAs("author")
-  const remove = useMutation({
-    mutationFn: () => changeIfSame(item, { delete: { key: item.key } }),
-    onSuccess: () => go(keysRoute(prefix), { replace: true }),
-    onSettled: () => refresh("kv"),
-  })
+  async function remove() {
+    await changeIfSame(item, { delete: { key: item.key } }).finally(() => void refresh("kv"))
+    go(keysRoute(prefix), { replace: true })
+  }
   if (isOfSystem(item.key)) {
     return <p className="quiet">Grampus itself uses this key, so it cannot be changed here.</p>
   }
@@ -92,18 +91,17 @@ function Actions({ item, prefix, onEdit }: ActionsProps) {
       <button
         type="button"
         className="button plain"
-        disabled={remove.isPending || !mayChange}
+        disabled={!mayChange}
         onClick={() => setAsking(true)}
       >
         Delete
       </button>
-      <ProblemText error={remove.error} />
       {isAsking && (
         <Confirm
           title={`Delete ${item.key}?`}
           action="Delete key"
           onClose={() => setAsking(false)}
-          onConfirm={() => remove.mutate()}
+          onConfirm={remove}
         >
           <p>Programs that read this key won't find it anymore.</p>
         </Confirm>
@@ -119,9 +117,11 @@ function Editor({ item, onClose }: { item: Key; onClose: () => void }) {
   const [text, setText] = useState(() => decodeValue(item.value).raw ?? "")
   const id = useId()
   const mayChange = useMayAs("author")
-  const write = useMutation({
-    mutationFn: () =>
-      changeIfSame(before ?? item, { put: { key: item.key, value: encodeValue(text) } }),
+  const write = useChange({
+    mutationFn: () => {
+      const value = encodeValue(withLineBreaksOf(decodeValue(item.value).raw ?? "", text))
+      return changeIfSame(before ?? item, { put: { key: item.key, value } })
+    },
     onSuccess: onClose,
     onError: () => setBefore(null),
     onSettled: () => refresh("kv"),

@@ -33,6 +33,24 @@ export function encodeValue(text: string): string {
   return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""))
 }
 
+const LINE_BREAK = /\r\n|\r|\n/g
+
+/**
+ * A text field turns every line break into LF. This gives the lines that you didn't touch their own
+ * break again, and the others that of the first line.
+ */
+export function withLineBreaksOf(original: string, edited: string): string {
+  const breaks = original.match(LINE_BREAK) ?? []
+  const before = original.split(LINE_BREAK)
+  const lines = edited.split(LINE_BREAK)
+  const added = lines.length - before.length
+  const ended = lines.slice(0, -1).map((line, at) => {
+    const old = [at, at - added].find((place) => before[place] === line) ?? 0
+    return line + (breaks[old] ?? breaks[0] ?? "\n")
+  })
+  return ended.join("") + lines.at(-1)
+}
+
 function decodeText(bytes: Uint8Array): string | null {
   try {
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes)

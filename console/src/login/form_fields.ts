@@ -15,3 +15,10 @@ export const onSubmit =
     event.preventDefault()
     submit(fieldsOf(event.currentTarget))
   }
+
+/**
+ * Returns false if a field can't be read, and has the browser say why, as it does in a `form`. The
+ * value of such a field, such as April 31, is empty.
+ */
+export const isReadable = (fields: HTMLElement | null): boolean =>
+  [...(fields?.querySelectorAll("input") ?? [])].every((input) => input.reportValidity())

@@ -1,6 +1,7 @@
-import { useMutation, useQuery } from "@tanstack/react-query"
+import { useQuery } from "@tanstack/react-query"
 import { LOGIN_QUERY, login, readInvitation } from "../api/login"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import { type Fields, onSubmit } from "./form_fields"
 import { NewPassword, newPassword } from "./new_password"
 import { SingleSignOnButton, useMethods } from "./single_sign_on"
@@ -19,7 +20,7 @@ export function InvitationForm({ invitation, onLeave }: InvitationFormProps) {
     queryFn: () => readInvitation(invitation),
     refetchOnWindowFocus: false,
   })
-  const accept = useMutation({
+  const accept = useChange({
     mutationFn: async (field: Fields) => login({ invitation, password: newPassword(field) }),
     onSuccess: onLeave,
   })

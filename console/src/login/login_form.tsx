@@ -1,6 +1,6 @@
-import { useMutation } from "@tanstack/react-query"
 import { login } from "../api/login"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import { type Fields, onSubmit } from "./form_fields"
 import { SingleSignOnButton, useMethods } from "./single_sign_on"
 import "./login_form.css"
@@ -8,7 +8,7 @@ import "./login_form.css"
 /** The page for a browser without a login. `error` says why a code or the provider was refused. */
 export function LoginForm({ error: earlier }: { error: unknown }) {
   const { data: methods, isPending } = useMethods()
-  const attempt = useMutation({
+  const attempt = useChange({
     mutationFn: (field: Fields) =>
       login(
         field("token")

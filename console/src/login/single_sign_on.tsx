@@ -1,7 +1,8 @@
-import { useMutation, useQuery } from "@tanstack/react-query"
+import { useQuery } from "@tanstack/react-query"
 import { LOGIN_QUERY, PAGE, readMethods, startSingleSignOn } from "../api/login"
 import type { LoginMethods } from "../api/types"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 
 const RETRY_MS = 3_000
 
@@ -19,7 +20,7 @@ interface SingleSignOnProps {
 
 /** The button that leads to the provider, if there is one. */
 export function SingleSignOnButton({ methods, invitation }: SingleSignOnProps) {
-  const start = useMutation({
+  const start = useChange({
     mutationFn: () =>
       startSingleSignOn(invitation ? "/" : window.location.hash.slice(1), invitation),
   })

@@ -1,4 +1,3 @@
-import { useMutation } from "@tanstack/react-query"
 import { useState } from "react"
 import { address, send } from "../api/http"
 import { useMayAs } from "../api/me"
@@ -7,6 +6,7 @@ import type { ModelDetail } from "../api/types"
 import { Dialog } from "../parts/dialog"
 import { Ago } from "../parts/live"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import { RollBackAlias } from "./roll_back_alias"
 import "./aliases.css"
 
@@ -54,7 +54,7 @@ interface ChangeProps {
 function Change({ model, alias: { alias, version } }: ChangeProps) {
   const [wanted, setWanted] = useState<number | null>(null)
   const mayChange = useMayAs("author", model.name)
-  const change = useMutation({
+  const change = useChange({
     mutationFn: (to: number) =>
       // Somebody else may have changed it since this page was read.
       send(address(["models", model.name, "aliases", alias]), {

@@ -1,4 +1,3 @@
-import { useMutation } from "@tanstack/react-query"
 import { useEffect, useId, useRef, useState } from "react"
 import { useMayChange } from "../api/connection"
 import { address, send } from "../api/http"
@@ -7,6 +6,7 @@ import { refresh, useRead } from "../api/queries"
 import type { ModelDetail } from "../api/types"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import "../secrets/put_dialog.css"
 
 interface PromoteProps {
@@ -64,7 +64,7 @@ function PromoteForm({ model: { name, aliases, services }, version, onClose }: F
   const alias = typed.trim()
   const before = aliases.find((each) => each.alias === alias)?.version
   const followers = services.filter((each) => each.alias === alias).map((each) => each.name)
-  const promote = useMutation({
+  const promote = useChange({
     // Refused if somebody has moved the alias from the version that the dialog shows.
     mutationFn: () =>
       send(address(["models", name, "aliases", alias]), {

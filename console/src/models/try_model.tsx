@@ -1,9 +1,9 @@
-import { useMutation } from "@tanstack/react-query"
-import { type FormEvent, Fragment, useState } from "react"
+import { type FormEvent, Fragment, useRef, useState } from "react"
 import { address, send } from "../api/http"
 import { writeJson } from "../api/json"
 import type { Service, ServiceTry } from "../api/types"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import type { Input } from "./example"
 import { useModelInputs } from "./model_inputs"
 import { InputField, readInputs } from "./try_fields"
@@ -20,17 +20,28 @@ interface Message {
   content: string
 }
 
+/** The inputs as they were last known, so that the form survives sleep, waking and rollouts. */
+function useKnownInputs(service: Service) {
+  const read = useModelInputs(service)
+  const known = useRef<typeof read | null>(null)
+  const isForgotten = read.inputs.length === 0 && read.manifest === known.current?.manifest
+  if (read.manifest && !read.isLoading && !isForgotten) known.current = read
+  return known.current
+}
+
 /** A form that sends a request to the model of a service, and shows the response. */
 export function TryModel({ service }: { service: Service }) {
-  const { manifest, inputs, mayChat, isLoading } = useModelInputs(service)
+  const known = useKnownInputs(service)
   const [chosen, setChosen] = useState<Endpoint>()
-  if (!manifest || isLoading || service.stopped) return null
+  if (!known || service.stopped) return null
+  const { inputs, mayChat } = known
   const offered: Endpoint[] = ["invocations"]
   if (inputs.length > 0) offered.unshift("infer")
   if (mayChat) offered.unshift("chat")
   const endpoint = chosen && offered.includes(chosen) ? chosen : (offered[0] ?? "invocations")
   return (
-    <section className="try-model" aria-label="Try it">
+    // Once you use a mode, it stays, even if the service offers a better one after it wakes.
+    <section className="try-model" aria-label="Try it" onFocus={() => setChosen(endpoint)}>
       <header>
         <h2>Try it</h2>
         {offered.length > 1 &&
@@ -66,7 +77,7 @@ function TryForm({
       body: { endpoint, body },
       timeoutMs: TIMEOUT_MS,
     })
-  const call = useMutation({
+  const call = useChange({
     mutationFn: async (form: HTMLFormElement) => {
       const fields = new FormData(form)
       if (endpoint === "infer") return post(writeJson({ inputs: await readInputs(inputs, fields) }))

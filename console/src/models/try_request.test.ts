@@ -24,6 +24,11 @@ test("a field has the first row of the example, and becomes one row", () => {
   }
 })
 
+test("a number field takes what people type", () => {
+  const read = (text: string) => toInput(input("FP32", [1], [0]), text).data[0]
+  expect([".5", "+2", "true", "False"].map(read)).toEqual([0.5, 2, 1, 0])
+})
+
 test("an error names the field", () => {
   expect(() => toInput(input("FP32", [1], [0]), "1,5")).toThrow("x has to be a number")
 })

@@ -1,6 +1,7 @@
 /** Turns the form that tries a model into a request, and its response into text, without React. */
 
 import { parseJson, writeJson } from "../api/json"
+import { readInteger, readNumber } from "../parts/numbers"
 import { type Input, isFile, sizeOf } from "./example"
 
 export type FieldKind = "file" | "text" | "number" | "boolean" | "json"
@@ -11,7 +12,7 @@ export const MAX_FILE_BYTES = 11 << 20
 export function kindOf(input: Input): FieldKind {
   if (isFile(input)) return "file"
   if (sizeOf(input.shape.slice(1)) !== 1 || input.data.length === 0) return "json"
-  if (input.datatype === "BOOL") return "boolean"
+  if (input.datatype === "BOOL" || typeof input.data[0] === "boolean") return "boolean"
   return input.datatype === "BYTES" || typeof input.data[0] === "string" ? "text" : "number"
 }
 
@@ -33,27 +34,34 @@ function shapeOf(value: unknown): number[] {
   return Array.isArray(value) ? [value.length, ...shapeOf(value[0])] : []
 }
 
-function readField(name: string, text: string, wanted: string): unknown {
+function readRows(name: string, text: string): unknown {
   try {
     return parseJson(text)
   } catch {
-    throw new Error(`${name} has to be ${wanted}`)
+    throw new Error(`${name} has to be a JSON list with one entry for each row`)
   }
+}
+
+/** Many models take a boolean column as 0 and 1. */
+function toNumber(name: string, text: string): number | bigint | null {
+  if (text === "" || text === "null") return null
+  if (text === "true" || text === "false") return Number(text === "true")
+  const value = readInteger(text) ?? readNumber(text)
+  if (value === null) throw new Error(`${name} has to be a number, such as 0.5`)
+  return value
 }
 
 /** Returns the input for what a field contains; for a file, that is base64. Throws an Error. */
 export function toInput(input: Input, text: string): Input {
   const kind = kindOf(input)
   if (kind === "json") {
-    const rows = readField(input.name, text, "a JSON list with one entry for each row")
+    const rows = readRows(input.name, text)
     const data = Array.isArray(rows) ? rows : [rows]
     return { ...input, shape: shapeOf(data), data: data.flat(32) }
   }
   let value: unknown = text
   if (kind === "boolean") value = text === "true"
-  if (kind === "number") {
-    value = text.trim() === "" ? null : readField(input.name, text, "a number, such as 0.5")
-  }
+  if (kind === "number") value = toNumber(input.name, text.trim().toLowerCase())
   return { ...input, shape: input.shape.map(() => 1), data: [value] }
 }
 

@@ -227,6 +227,8 @@ describe("a run that waits", () => {
     const explanation = explain("no-worker", "no worker in group gpu")
     expect(explainWait(waiting, explanation, NOW).isStuck).toBe(true)
     expect(explainWait(waiting, explanation, NOW - 60_000).isStuck).toBe(false)
+    expect(explainWait(waiting, explanation, NOW - 60_000).isBlocked).toBe(true)
+    expect(sentence(NOTHING, { blocked: 1 })).toBe("1 run can't continue yet")
     expect(sentence(NOTHING, { stuck: 1 })).toBe("1 run is stuck")
   })
 })

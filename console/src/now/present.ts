@@ -115,19 +115,20 @@ export interface Wait {
   run: Run
   /** Empty until that is known. */
   why: string
-  /** True if it waits until a person does something. */
+  /** True if no worker can take it. */
+  isBlocked: boolean
+  /** True if that has lasted so long that a person has to do something. */
   isStuck: boolean
 }
 
 export function explainWait(run: Run, explanation: Explanation | undefined, now: number): Wait {
   const reason = explanation?.reasons[0] ?? explanation?.tasks[0]?.reasons[0]
+  const isBlocked = reason !== undefined && NEEDS_PERSON.has(reason.code)
   return {
     run,
     why: withButtons(reason?.text ?? run.reason).replace(/^the run is queued: /, ""),
-    isStuck:
-      reason !== undefined &&
-      NEEDS_PERSON.has(reason.code) &&
-      now - ms(run.created) > MAX_PATIENCE_MS,
+    isBlocked,
+    isStuck: isBlocked && now - ms(run.created) > MAX_PATIENCE_MS,
   }
 }
 
@@ -136,6 +137,8 @@ export interface Needs {
   conditions?: Named[]
   /** Runs that wait for a person. */
   stuck?: number
+  /** Runs that no worker can take, even if only since a moment. */
+  blocked?: number
   services?: number
   /** Questions that you may approve. */
   asked?: number
@@ -166,6 +169,7 @@ export function sentence({ trouble, running, waiting }: Present, needs: Needs = 
   const late = [...running, ...waiting.runs].filter((run) => run?.late).length
   if (late > 0) return `${count(late, "run")} ${late === 1 ? "is" : "are"} late`
   if (conditions.length > 0) return headline(conditions, "warning")
+  if (needs.blocked) return `${count(needs.blocked, "run")} can't continue yet`
   if (needs.isIncomplete) return "Part of the status is unknown"
   if (trouble.some(({ state }) => state !== "SUCCEEDED")) return "Nothing needs your attention"
   return "All is well"

@@ -1,4 +1,3 @@
-import { useMutation } from "@tanstack/react-query"
 import { useState } from "react"
 import { address, send } from "../api/http"
 import { logout, SLOW_MS } from "../api/login"
@@ -8,6 +7,7 @@ import type { Fields } from "../login/form_fields"
 import { NewPassword, newPassword } from "../login/new_password"
 import { ProblemText } from "../parts/problem_text"
 import { useTitle } from "../parts/title"
+import { useChange } from "../parts/use_change"
 import { FormDialog } from "../people/form_dialog"
 import { Tokens } from "../people/tokens"
 import "../people/people.css"
@@ -20,7 +20,7 @@ export function AccountPage() {
   useTitle("Account")
   const me = useMe()
   const [isChanging, setChanging] = useState(false)
-  const leave = useMutation({ mutationFn: logout })
+  const leave = useChange({ mutationFn: logout })
   if (!me) return <main className="page" aria-busy />
   const isNode = !me.has_users || me.name === NODE_USER
   return (

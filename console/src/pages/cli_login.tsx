@@ -1,10 +1,10 @@
-import { useMutation } from "@tanstack/react-query"
 import { address, send } from "../api/http"
 import { useMe } from "../api/me"
 import type { LoginCode } from "../api/types"
 import { Command } from "../parts/command"
 import { ProblemText } from "../parts/problem_text"
 import { useTitle } from "../parts/title"
+import { useChange } from "../parts/use_change"
 import { useHashSearch } from "../routes/hash"
 import "../login/login_form.css"
 
@@ -19,7 +19,7 @@ export function CliLoginPage() {
 function CliLogin({ challenge }: { challenge: string }) {
   useTitle("Log in to the CLI")
   const me = useMe()
-  const code = useMutation({
+  const code = useChange({
     mutationFn: () =>
       send<LoginCode>(address(["login", "codes"]), {
         body: { challenge, expires_in: MINUTES * 60 },

@@ -1,3 +1,4 @@
+import { AddKey } from "../keys/add_key"
 import { steps } from "../keys/folder"
 import { Holders } from "../keys/holders"
 import { KeyList, keysRoute } from "../keys/listing"
@@ -34,6 +35,7 @@ export function KeysPage() {
           value={prefix}
           onChange={(event) => go(keysRoute(event.target.value), { replace: true })}
         />
+        <AddKey prefix={prefix} />
       </header>
       <div className={open === null ? undefined : "keys-columns"}>
         <KeyList start={prefix} open={open} />

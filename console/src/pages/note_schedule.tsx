@@ -1,4 +1,3 @@
-import { useMutation } from "@tanstack/react-query"
 import { type FormEvent, useId, useState } from "react"
 import { address, send } from "../api/http"
 import { useMayAs } from "../api/me"
@@ -6,6 +5,7 @@ import { refresh, useRead } from "../api/queries"
 import type { components } from "../api/schema"
 import { ProblemText } from "../parts/problem_text"
 import { useTitle } from "../parts/title"
+import { useChange } from "../parts/use_change"
 import { go, useHashSearch, workflowPath } from "../routes/hash"
 import "../workflow/start_form.css"
 import "./notebooks.css"
@@ -43,7 +43,7 @@ function Form({ path, draft }: { path: string; draft: NoteScheduleDraft }) {
   const [texts, setTexts] = useState(() =>
     Object.fromEntries(draft.params.map((param) => [param.name, param.text ?? ""])),
   )
-  const apply = useMutation({
+  const apply = useChange({
     mutationFn: () => {
       const params = Object.fromEntries(Object.entries(texts).filter(([, text]) => text !== ""))
       return send(address(SCHEDULES), { body: { path, name, cron, tz, params } })

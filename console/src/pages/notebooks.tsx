@@ -1,12 +1,14 @@
 import { useEffect } from "react"
 import { address } from "../api/http"
 import { LIVE_MS, useRead } from "../api/queries"
+import { serverNow } from "../api/server_time"
 import type { Service } from "../api/types"
 import { tellWorkbench } from "../interpreters/cookies"
 import { Interpreters } from "../interpreters/interpreters"
 import { ActionButton } from "../parts/action_button"
 import { ProblemText } from "../parts/problem_text"
 import { useTitle } from "../parts/title"
+import { conditionOf } from "../services/present"
 import { State } from "../states/mark"
 import "./notebooks.css"
 
@@ -51,7 +53,8 @@ function OpenWorkbench({ workbench, url }: { workbench: Service | undefined; url
       </a>
     )
   }
-  if (workbench && !workbench.stopped) {
+  const isAsleep = workbench && conditionOf(workbench, serverNow()) === "asleep"
+  if (workbench && !workbench.stopped && !isAsleep) {
     return (
       <p className="notebooks-starting" role="status">
         <State state="RUNNING" text="The Workbench is starting" />
@@ -61,7 +64,10 @@ function OpenWorkbench({ workbench, url }: { workbench: Service | undefined; url
   }
   return (
     <div className="notebooks-starting">
-      <ActionButton label="Start the Workbench" path={address(["workbench"])} />
+      <ActionButton
+        label={`${isAsleep ? "Wake" : "Start"} the Workbench`}
+        path={address(["workbench"])}
+      />
     </div>
   )
 }

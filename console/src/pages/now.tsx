@@ -83,6 +83,7 @@ export function NowPage() {
     dated: [...dates.keys()],
     conditions,
     stuck,
+    blocked: waits.filter(({ isBlocked }) => isBlocked).length,
     services: services.length,
     asked: mine,
     held: data?.held ?? 0,

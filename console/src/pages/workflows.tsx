@@ -13,6 +13,7 @@ import { count } from "../parts/text"
 import { useTitle } from "../parts/title"
 import { go, href, useHashSearch, workflowPath } from "../routes/hash"
 import { useMarkdown } from "../run/use_markdown"
+import { longerPause } from "../schedules/pause_end"
 import { Mark } from "../states/mark"
 import { LabelSelect, Labels } from "../workflow/labels"
 import "./workflows.css"
@@ -110,7 +111,10 @@ const Row = memo(function Row({ workflow }: { workflow: FoundWorkflow }) {
   const { name, paused, description, tasks, schedules, history } = workflow
   const newest = history.find(({ trial }) => !trial)
   const task = tasks[0] && `?task=${encodeURIComponent(tasks[0])}`
-  const end = paused ? workflow.paused_until : workflow.schedules_paused_until
+  const end = longerPause(
+    { isPaused: paused, until: workflow.paused_until },
+    { isPaused: workflow.schedules_paused, until: workflow.schedules_paused_until },
+  ).until
   const parser = useMarkdown(description)
   const plan = schedules.join("; ")
   return (

@@ -1,4 +1,3 @@
-import { useMutation } from "@tanstack/react-query"
 import { useState } from "react"
 import { useMayChange } from "../api/connection"
 import { type Options, send } from "../api/http"
@@ -7,6 +6,7 @@ import { refresh } from "../api/queries"
 import type { Role } from "../api/rights"
 import { Confirm, Dialog } from "./dialog"
 import { ProblemText } from "./problem_text"
+import { useChange } from "./use_change"
 
 interface ActionButtonProps<Answer> {
   /** What the button does, as "Drain". */
@@ -35,7 +35,7 @@ export function ActionButton<Answer>(props: ActionButtonProps<Answer>) {
   const [isAsking, setAsking] = useState(false)
   const mayChange = useMayChange()
   const isAllowed = useMay(props.needs?.[0], props.needs?.[1])
-  const change = useMutation({
+  const change = useChange({
     mutationFn: () => send<Answer>(path, { method, body: props.body }),
     ...(onDone && { onSuccess: onDone }),
     // Also after an error, because the change may have been made.
@@ -54,7 +54,7 @@ export function ActionButton<Answer>(props: ActionButtonProps<Answer>) {
       >
         {label}
       </button>
-      <ProblemText error={change.error} />
+      <ProblemText error={confirm ? null : change.error} />
       {report && (
         <Dialog title={report.title} isText onClose={change.reset}>
           <p>{report.text}</p>
@@ -70,7 +70,7 @@ export function ActionButton<Answer>(props: ActionButtonProps<Answer>) {
           title={confirm.title}
           action={confirm.action}
           onClose={() => setAsking(false)}
-          onConfirm={() => change.mutate()}
+          onConfirm={() => change.mutateAsync()}
         >
           <p>{confirm.text}</p>
         </Confirm>

@@ -9,7 +9,6 @@ const BUTTONS: [command: RegExp, button: string][] = [
   [/: grampus schedule trust-clock$/, ", confirm that on the Schedules page"],
   [/: grampus schedule ticks \S+$/, ", open the workflow's Schedule tab"],
   [/: grampus backfill start \S+ --only outdated$/, ", click Bring up to date in the calendar"],
-  [/run `grampus service rollout \S+ finish`$/, "click Serve anyway"],
   [/ you run: grampus cluster held release \S+$/, " an admin releases it on the Now page"],
 ]
 

@@ -1,4 +1,6 @@
 import { type ReactNode, useEffect, useRef } from "react"
+import { ProblemText } from "./problem_text"
+import { useChange } from "./use_change"
 import "./dialog.css"
 
 interface DialogProps {
@@ -13,6 +15,8 @@ interface DialogProps {
 export function Dialog({ title, onClose, isText = false, children }: DialogProps) {
   const dialog = useRef<HTMLDialogElement>(null)
   const heading = useRef<HTMLHeadingElement>(null)
+  // A selection that is dragged past the edge also ends in a click beside the dialog.
+  const isPressedBeside = useRef(false)
   useEffect(() => {
     // Else the browser gives the focus to the first button, and scrolls to it.
     if (isText && heading.current) heading.current.autofocus = true
@@ -26,7 +30,10 @@ export function Dialog({ title, onClose, isText = false, children }: DialogProps
       className="dialog"
       aria-label={title}
       onClose={onClose}
-      onClick={(event) => event.target === dialog.current && onClose()}
+      onPointerDown={(event) => {
+        isPressedBeside.current = event.target === dialog.current
+      }}
+      onClick={(event) => event.target === dialog.current && isPressedBeside.current && onClose()}
     >
       <div className="dialog-inside">
         <h2 ref={heading} tabIndex={isText ? -1 : undefined}>
@@ -42,23 +49,25 @@ interface ConfirmProps {
   title: string
   /** What the button does, as "Cancel the run". */
   action: string
-  onConfirm: () => void
+  /** The dialog stays open until this has succeeded, and shows its error. */
+  onConfirm: () => Promise<unknown>
   onClose: () => void
   children?: ReactNode
 }
 
 /** Asks once before something is deleted or cancelled. */
 export function Confirm({ title, action, onConfirm, onClose, children }: ConfirmProps) {
+  const change = useChange({ mutationFn: onConfirm, onSuccess: onClose })
   return (
     <Dialog title={title} onClose={onClose}>
       {children}
+      <ProblemText error={change.error} />
       <DialogButtons
         action={action}
+        cancel="Go back"
+        disabled={change.isPending}
         onClose={onClose}
-        onAction={() => {
-          onClose()
-          onConfirm()
-        }}
+        onAction={() => change.mutate()}
       />
     </Dialog>
   )

@@ -1,4 +1,5 @@
 import { NOT_CONNECTED, Problem } from "../api/http"
+import { fieldName } from "./field_names"
 
 /** An error in the words of the API, beside what has caused it. */
 export function ProblemText({ error }: { error: unknown }) {
@@ -11,7 +12,7 @@ export function ProblemText({ error }: { error: unknown }) {
       {problems.length === 0 && message}
       {problems.map((problem, index) => (
         <p key={index}>
-          {problem.field && <b>{problem.field}: </b>}
+          {problem.field && <b>{fieldName(problem.field)}: </b>}
           {problem.message}
           {problem.allowed && ` (${problem.allowed})`}
         </p>

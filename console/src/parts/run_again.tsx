@@ -1,10 +1,10 @@
-import { useMutation } from "@tanstack/react-query"
 import { changeRun } from "../api/changes"
 import { address, send } from "../api/http"
 import { useMayAs } from "../api/me"
 import type { RerunPlan, Run } from "../api/types"
 import { ProblemText } from "./problem_text"
 import { count } from "./text"
+import { useChange } from "./use_change"
 
 interface RunAgainProps {
   run: Pick<Run, "id" | "workflow" | "failure">
@@ -28,7 +28,7 @@ export function retryText({ failure }: Pick<Run, "failure">): string {
 
 /** Runs the failed tasks of a run again, and those that were not reached because of them. */
 export function RunAgain({ run, onWarning }: RunAgainProps) {
-  const again = useMutation({
+  const again = useChange({
     mutationFn: async () => {
       // During an upgrade, a cluster can retry but not plan.
       const plan = await send<RerunPlan>(address(["runs:plan"]), { body: retryPlan(run) }).catch(

@@ -1,10 +1,10 @@
-import { useMutation } from "@tanstack/react-query"
 import type { ReactNode } from "react"
 import { useMayChange } from "../api/connection"
 import { refresh } from "../api/queries"
 import { type Fields, onSubmit } from "../login/form_fields"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import "../secrets/put_dialog.css"
 
 interface FormDialogProps {
@@ -20,7 +20,7 @@ interface FormDialogProps {
 /** A dialog with a form, and afterwards with what the server shows only once. */
 export function FormDialog({ title, action, submit, onClose, children }: FormDialogProps) {
   const mayChange = useMayChange()
-  const change = useMutation({
+  const change = useChange({
     mutationFn: submit,
     onSuccess: (shown) => shown === null && onClose(),
     onSettled: () => void refresh(),

@@ -1,5 +1,6 @@
 import { address, send } from "../api/http"
 import { PAGE } from "../api/login"
+import { type Grant, grantText, loweredBy } from "../api/rights"
 import type { NewInvitation, NewUser } from "../api/types"
 import type { Fields } from "../login/form_fields"
 import { useMethods } from "../login/single_sign_on"
@@ -84,7 +85,17 @@ export function Invite({ user, onClose }: FormProps & { user: string }) {
 export function GrantRole({ who, onClose }: FormProps & { who: string }) {
   async function submit(field: Fields) {
     const group = `group:${field("group").replace(/^group:/, "")}`
-    await send(address(["grants"]), { body: { who: who || group, ...grantOf(field) } })
+    const body = { who: who || group, ...grantOf(field) }
+    const path = address(["grants"])
+    // The server replaces the role on the same pattern, even with a lower one.
+    const held = await send<{ grants: Grant[] }>(path, { body: { ...body, dry_run: true } })
+    const higher = loweredBy(held.grants, body)
+    if (higher) {
+      throw new Error(
+        `${body.who} is already ${grantText(higher)}, which includes ${body.role}. To lower the role, revoke it first.`,
+      )
+    }
+    await send(path, { body })
     return null
   }
   return (

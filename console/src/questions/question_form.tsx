@@ -1,14 +1,15 @@
-import { useMutation } from "@tanstack/react-query"
-import { useId, useState } from "react"
+import { useId, useRef, useState } from "react"
 import { answerQuestion } from "../api/changes"
 import { useMayChange } from "../api/connection"
 import { address, type Problem } from "../api/http"
 import { own } from "../api/names"
 import { LIVE_MS, useRead } from "../api/queries"
 import type { Question, QuestionList } from "../api/types"
+import { isReadable } from "../login/form_fields"
 import { DialogButtons } from "../parts/dialog"
 import { Ago, Until } from "../parts/live"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import type { Param } from "../workflow/definition"
 import { byField, initialText, readTexts, type Texts } from "../workflow/form_values"
 import { Field, withoutFields } from "../workflow/start_form"
@@ -41,20 +42,24 @@ export function QuestionForm({ question, dialog }: QuestionFormProps) {
   )
   const [reason, setReason] = useState("")
   const [errors, setErrors] = useState<Record<string, string>>({})
-  const answer = useMutation<unknown, Problem, Record<string, unknown> | undefined>({
+  const answer = useChange<unknown, Problem, Record<string, unknown> | undefined>({
     mutationFn: (fields) => answerQuestion(question, reason, fields),
+    onSuccess: () => dialog?.onClose(),
     onError: (problem) => setErrors(byField(problem.problems).fields),
   })
   const isBusy = !useMayChange() || answer.isPending || answer.isSuccess
   const id = useId()
   const decline = () => answer.mutate(undefined)
+  const section = useRef<HTMLElement>(null)
   function approve() {
+    if (!isReadable(section.current)) return
     const filled = readTexts(params, texts)
     setErrors(filled.errors)
     if (Object.keys(filled.errors).length === 0) answer.mutate(filled.params)
   }
   return (
     <section
+      ref={section}
       className={dialog ? "start-form" : "question start-form"}
       aria-label={`Approval ${question.task}`}
     >

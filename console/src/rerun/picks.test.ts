@@ -1,5 +1,5 @@
 import { expect, test } from "vitest"
-import { span, toggle } from "./picks"
+import { fitSelection, selectionText, span, toggle } from "./picks"
 
 function cell(task: string, day: number, isDated = true) {
   const tick = `2026-01-0${day}T00:00:00Z`
@@ -22,4 +22,11 @@ test("without dates, a click on another run replaces the selection", () => {
 
 test("a second click removes a cell", () => {
   expect(toggle([cell("a", 1)], cell("a", 1), true)).toEqual([])
+})
+
+test("a long selection is cut to what a request can carry, and a title can show", () => {
+  const names = Array.from({ length: 1000 }, (_, at) => `load.${1000 + at}`)
+  expect(fitSelection(names)).toEqual(names.slice(0, 500))
+  expect(selectionText(names)).toBe("load.1000, load.1001, load.1002 and 997 more")
+  expect(selectionText(["a", "b", "c"])).toBe("a, b, c")
 })

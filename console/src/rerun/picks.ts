@@ -37,3 +37,19 @@ export function span<R extends Dated>(
     .sort((first, second) => Date.parse(first.tick) - Date.parse(second.tick))
   return { tasks: [...new Set(picks.map(({ task }) => task))], runs }
 }
+
+/** The names of a selection travel in an address, which proxies limit to about 8,000 characters. */
+const MAX_SELECTION = 6_000
+
+/** Returns as many of the first names as one request can select. */
+export function fitSelection(names: string[]): string[] {
+  let length = 0
+  return names.filter((name) => {
+    length += encodeURIComponent(`${name},`).length
+    return length <= MAX_SELECTION
+  })
+}
+
+/** As "a, b, c and 17 more". */
+export const selectionText = (names: string[]): string =>
+  names.slice(0, 3).join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "")

@@ -1,4 +1,3 @@
-import { useMutation } from "@tanstack/react-query"
 import { useState } from "react"
 import { changeRun, startRerun } from "../api/changes"
 import { address } from "../api/http"
@@ -8,7 +7,9 @@ import { newRunId } from "../api/run_id"
 import type { RerunPlan, Run, Workflow } from "../api/types"
 import { Confirm } from "../parts/dialog"
 import { RunAgain } from "../parts/run_again"
+import { useChange } from "../parts/use_change"
 import { go, href, runPath } from "../routes/hash"
+import { selectionText } from "./picks"
 import { Notes, PlanDialog, Steps, Warnings } from "./plan"
 import { usePlan } from "./use_plan"
 
@@ -52,7 +53,7 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
     ...options,
   }
   const plan = usePlan<RerunPlan>("runs:plan", { ...body, in_place: inPlace }, newest !== undefined)
-  const start = useMutation({
+  const start = useChange({
     mutationFn: () => (inPlace ? changeRun(run.id, "retry", options) : startRerun(id, body)),
     onSuccess: () => {
       onClose()
@@ -65,7 +66,7 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
       <Confirm
         title="This run has already been retried"
         action="View the retry"
-        onConfirm={() => go(newer)}
+        onConfirm={async () => go(newer)}
         onClose={onClose}
       >
         <p>Retry run {run.replaced_by} instead, so that you keep its newer results.</p>
@@ -74,7 +75,7 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
   }
   return (
     <PlanDialog
-      title={tasks.length > 0 ? `Retry from ${selected.join(", ")}?` : `Retry ${run.workflow}?`}
+      title={tasks.length > 0 ? `Retry from ${selectionText(selected)}?` : `Retry ${run.workflow}?`}
       workflow={run.workflow}
       isPlanning={plan.isPending}
       dependents={{ runs: plan.data?.dependents, isChosen: dependents, onChange: setDependents }}

@@ -1,8 +1,6 @@
-import { useMutation } from "@tanstack/react-query"
 import { type ReactNode, useState } from "react"
 import { useMayAs } from "../api/me"
 import { Confirm } from "../parts/dialog"
-import { ProblemText } from "../parts/problem_text"
 
 interface AgainProps {
   workflow: string
@@ -17,26 +15,19 @@ interface AgainProps {
 /** A button that starts tasks again, after a question. */
 export function Again({ workflow, text, title, action, change, children }: AgainProps) {
   const [isAsking, setAsking] = useState(false)
-  const again = useMutation({ mutationFn: change })
   const mayChange = useMayAs("operator", workflow)
   return (
     <>
       <button
         type="button"
         className="button plain"
-        disabled={again.isPending || !mayChange}
+        disabled={!mayChange}
         onClick={() => setAsking(true)}
       >
-        {again.isPending ? "Starting…" : text}
+        {text}
       </button>
-      <ProblemText error={again.error} />
       {isAsking && (
-        <Confirm
-          title={title}
-          action={action}
-          onClose={() => setAsking(false)}
-          onConfirm={() => again.mutate()}
-        >
+        <Confirm title={title} action={action} onClose={() => setAsking(false)} onConfirm={change}>
           <p>{children}</p>
         </Confirm>
       )}

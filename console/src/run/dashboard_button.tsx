@@ -1,6 +1,6 @@
-import { useMutation } from "@tanstack/react-query"
 import { address, send } from "../api/http"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import { href } from "../routes/hash"
 import type { LogLine } from "./log_lines"
 
@@ -13,7 +13,7 @@ export function DashboardButton(props: { run: string; task: string; lines: LogLi
   const found = props.lines.slice(0, FIRST_LINES).map((line) => ANNOUNCEMENT.exec(line.text))
   const [, engine, port] = found.find(Boolean) ?? []
   const path = address(["runs", props.run, "tasks", props.task, "ports"])
-  const open = useMutation({
+  const open = useChange({
     mutationFn: () => send<{ service: string }>(path, { body: { port: Number(port) } }),
     onSuccess: ({ service }) => window.location.assign(href(`/open?service=${service}`)),
   })

@@ -62,6 +62,7 @@ export function Elements(props: ElementsProps) {
   useEffect(() => {
     if (isAtEnd) more?.()
   }, [isAtEnd, more])
+  const left = counts.total - counts.done - counts.failed
   const share = (part: number) => ({ width: `${(100 * part) / Math.max(1, counts.total)}%` })
   return (
     <section className="elements" aria-label={`Elements of ${task.name}`}>
@@ -74,6 +75,7 @@ export function Elements(props: ElementsProps) {
         <span>
           {number(counts.done)} of {number(counts.total)} done
           {counts.failed > 0 && `, ${number(counts.failed)} failed`}
+          {isOver && left > 0 && `, ${number(left)} didn't run`}
           {!isOver && `, at most ${number(counts.places)} at once`}
         </span>
         <a className="text" href={href(outputPath(run.id, task.name, "items"))}>

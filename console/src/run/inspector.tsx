@@ -3,6 +3,7 @@ import { cancelTask, declareLost } from "../api/changes"
 import type { Attempt, Run, Task } from "../api/types"
 import { count } from "../parts/text"
 import { took } from "../parts/time"
+import { RetryFailed } from "../rerun/failed_elements"
 import { RerunButton } from "../rerun/rerun"
 import { href, outputPath } from "../routes/hash"
 import { Mark } from "../states/mark"
@@ -123,6 +124,9 @@ function TaskInspector(props: InspectorProps) {
         ) : (
           <div className="inspector-actions">
             {attempt && <RenderedInputs run={run.id} attempt={attempt} />}
+            {mayRunAgain && task.state === "SUCCEEDED" && !!task.elements?.failed && (
+              <RetryFailed run={run} task={task.name} failed={task.elements.failed} />
+            )}
             {mayRunAgain && (
               <RerunButton
                 key={`rerun ${task.name}`}

@@ -112,7 +112,7 @@ export function LogPane(props: PaneProps) {
     <section
       ref={box}
       aria-label="Log"
-      className={own.length > 0 ? "log-pane log-has-own" : "log-pane"}
+      className={own.length > 0 && !follows ? "log-pane log-has-own" : "log-pane"}
       // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard scrolls it
       tabIndex={0}
       onScroll={onScroll}

@@ -1,10 +1,11 @@
-import { useMutation } from "@tanstack/react-query"
 import { useState } from "react"
 import { type SettableState, setTask } from "../api/changes"
+import { parseJson } from "../api/json"
 import { useMayAs } from "../api/me"
 import type { Run, Task } from "../api/types"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import { isFinal, word } from "../states/states"
 import "./set_task.css"
 
@@ -24,8 +25,8 @@ export function SetTask({ run, task }: { run: Run; task: Task }) {
   const mayChange = useMayAs("operator", run.workflow)
   const text = state === "SUCCEEDED" ? value.trim() : ""
   const isWrong = text !== "" && !isJson(text)
-  const change = useMutation({
-    mutationFn: () => setTask(run.id, task.name, state, text ? JSON.parse(text) : undefined),
+  const change = useChange({
+    mutationFn: () => setTask(run.id, task.name, state, text ? parseJson(text) : undefined),
     onSuccess: () => setOpen(false),
   })
   return (
@@ -89,7 +90,7 @@ export function SetTask({ run, task }: { run: Run; task: Task }) {
 
 function isJson(text: string): boolean {
   try {
-    JSON.parse(text)
+    parseJson(text)
     return true
   } catch {
     return false

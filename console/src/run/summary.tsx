@@ -1,4 +1,3 @@
-import { useMutation } from "@tanstack/react-query"
 import { type ReactNode, useRef, useState } from "react"
 import { changeRun, startRun } from "../api/changes"
 import { address } from "../api/http"
@@ -13,6 +12,7 @@ import { ProblemText } from "../parts/problem_text"
 import { retryPlan, retryText } from "../parts/run_again"
 import { count, number } from "../parts/text"
 import { took } from "../parts/time"
+import { useChange } from "../parts/use_change"
 import { NextAction, RerunButton, RerunDialog, useNewestVersion, ViewRerun } from "../rerun/rerun"
 import { usePlan } from "../rerun/use_plan"
 import { go, href, runPath, workflowPath } from "../routes/hash"
@@ -170,14 +170,13 @@ export function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
   const showsPlan =
     isRetrying &&
     ((newest ?? 0) > run.version || !!run.replaced_by || !!plan.data?.warnings?.length)
-  const action = useMutation({
-    mutationFn: async (what: "pause" | "resume" | Question) => {
-      if (what === "now") return changeRun(run.id, "cancel", { now: true })
-      if (what !== "start") return changeRun(run.id, what)
-      await startRun(id.current, run.workflow, run.params, sameTick(run, isDeleted))
-      go(runPath(id.current))
-    },
-  })
+  async function act(what: "pause" | "resume" | Question) {
+    if (what === "now") return changeRun(run.id, "cancel", { now: true })
+    if (what !== "start") return changeRun(run.id, what)
+    await startRun(id.current, run.workflow, run.params, sameTick(run, isDeleted))
+    go(runPath(id.current))
+  }
+  const action = useChange({ mutationFn: act })
   const hasFailed = run.state === "FAILED" && !isDeleted && !isEndpoint
   const isOver = isFinal(run.state) || isDeleted
   // A new run would use the published code instead of the trial's.
@@ -261,7 +260,7 @@ export function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
           title={`${titles[question]}?`}
           action={titles[question]}
           onClose={() => setQuestion(null)}
-          onConfirm={() => action.mutate(question)}
+          onConfirm={() => act(question)}
         >
           <p>
             {run.workflow} <span className="id">{run.id}</span>

@@ -35,6 +35,7 @@ test("the request has the states of the API, and params only with a workflow", (
 test("the last hour begins a little earlier, so that the request stays the same", () => {
   const filters: Filters = { ...read(""), last: "1h" }
   expect(toQuery(filters, NOW).since).toBe("2026-01-15T11:00:00.000Z")
+  expect(toQuery({ ...filters, last: "7d" }, NOW).since).toBe("2026-01-08T12:00:00.000Z")
   expect(toQuery(filters, NOW + 60_000).since).toBe("2026-01-15T11:00:00.000Z")
 })
 

@@ -110,12 +110,13 @@ export function toQuery(filters: Filters, now: number): Query {
   return query
 }
 
-/** Each start gives a new list, so it moves on only after a twelfth of the time. */
+/** Each start gives a new list, so it moves on in steps. */
+const STEP_MS = 5 * 60_000
+
 function startOf(last: string, now: number): string | undefined {
   const length = LAST[last]?.length
   if (length === undefined) return undefined
-  const step = length / 12
-  return new Date(Math.floor((now - length) / step) * step).toISOString()
+  return new Date(Math.floor((now - length) / STEP_MS) * STEP_MS).toISOString()
 }
 
 /** A time as a field of type `datetime-local` shows it, in the zone of the browser. */

@@ -1,4 +1,3 @@
-import { useMutation } from "@tanstack/react-query"
 import { useState } from "react"
 import { useMayChange } from "../api/connection"
 import { address, send } from "../api/http"
@@ -10,6 +9,7 @@ import { Input } from "../calendar/backfill_start"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { moment, ms, until } from "../parts/time"
+import { useChange } from "../parts/use_change"
 import { href, workflowPath } from "../routes/hash"
 import "./pause.css"
 
@@ -53,7 +53,7 @@ function EndForm(props: PauseUntilProps & { onClose: () => void }) {
   const [local, setLocal] = useState("")
   const end = Number.isNaN(ms(local)) ? "" : new Date(local).toISOString()
   const isAhead = ms(end) > serverNow()
-  const pause = useMutation({
+  const pause = useChange({
     // Only somebody who has seen the pause may give it an end.
     mutationFn: () =>
       send(address([of, name, "pause"], { until: end, force: isPaused }), { method: "POST" }),

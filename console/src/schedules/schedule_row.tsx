@@ -14,6 +14,7 @@ import { describeDeadline, localTime } from "../workflow/facts"
 import { KeptEvents } from "./left_out"
 import { reportOutlook } from "./outlook"
 import { PauseUntil, untilText } from "./pause"
+import { longerPause } from "./pause_end"
 import type { Hour, Lane } from "./time_axis"
 import { type Trouble, troubles } from "./troubles"
 import "./schedule_row.css"
@@ -120,19 +121,20 @@ export const ScheduleRow = memo(function ScheduleRow(props: ScheduleRowProps) {
   )
 })
 
-/** When the pause ends. The schedule's own comes before that of its workflow. */
+/** When the schedule starts runs again: after its own pause, or that of its workflow. */
 function PauseLine({ schedule }: { schedule: ScheduleAnswer }) {
-  const { name, workflow, paused } = schedule
-  const end = paused ? schedule.paused_until : schedule.workflow_paused_until
+  const { name, workflow, paused, paused_until, workflow_paused, workflow_paused_until } = schedule
+  const pause = longerPause(
+    { name, isOwn: true, isPaused: paused, until: paused_until },
+    { name: workflow, isOwn: false, isPaused: workflow_paused, until: workflow_paused_until },
+  )
   return (
     <div className="schedule-trouble">
-      <span>Paused{untilText(end) || " without an end"}</span>
-      <PauseUntil
-        of={paused ? "schedules" : "workflows"}
-        name={paused ? name : workflow}
-        isPaused
-        plain
-      />
+      <span>
+        {paused && !pause.isOwn ? "Its workflow is paused" : "Paused"}
+        {untilText(pause.until) || " without an end"}
+      </span>
+      <PauseUntil of={pause.isOwn ? "schedules" : "workflows"} name={pause.name} isPaused plain />
     </div>
   )
 }

@@ -1,10 +1,10 @@
-import { useMutation } from "@tanstack/react-query"
 import { useState } from "react"
 import { address, read, send } from "../api/http"
 import { useMayAs } from "../api/me"
 import { refresh } from "../api/queries"
 import { Command } from "../parts/command"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import { saveFile } from "../run/download"
 import { Mark } from "../states/mark"
 import { formatKey, readKey } from "./key_file"
@@ -13,7 +13,7 @@ import { formatKey, readKey } from "./key_file"
 export function MissingBackup() {
   const [isSaved, setSaved] = useState(false)
   const mayChange = useMayAs("admin")
-  const save = useMutation({
+  const save = useChange({
     mutationFn: async () => {
       const { keys } = await read<{ keys: string[] }>(address(["cluster", "backup-key"]))
       saveFile("grampus-backup.key", [formatKey(keys)])
@@ -21,7 +21,7 @@ export function MissingBackup() {
     },
     gcTime: 0,
   })
-  const confirm = useMutation({
+  const confirm = useChange({
     mutationFn: () => send(address(["cluster", "backup-key", "stored"])),
     onSettled: () => refresh(),
   })
@@ -66,7 +66,7 @@ export function MissingBackup() {
 export function Locked({ count }: { count: number }) {
   const mayChange = useMayAs("admin")
   const [opened, setOpened] = useState<number | null>(null)
-  const unlock = useMutation({
+  const unlock = useChange({
     // The file is an argument, and not its text, which a mutation would keep.
     mutationFn: async (file: File) => {
       const body = { keys: readKey(await file.text()) }

@@ -1,7 +1,7 @@
 import { useState } from "react"
 import { useMe } from "../api/me"
 import type { Connection } from "../api/types"
-import { toEdit, urlProblem, userOf, withPassword } from "./connection_url"
+import { storedSecrets, toEdit, urlProblem, userOf, withPassword } from "./connection_url"
 import { HiddenField } from "./hidden_field"
 import { PutDialog } from "./put_dialog"
 
@@ -89,6 +89,13 @@ export function ConnectionForm({ before, name, isForAlerts, onClose }: Connectio
   const [url, setUrl] = useState(before && !kind.isUrlSecret ? toEdit(before.fields.url ?? "") : "")
   const isPager = kind.kind === "pagerduty"
   const user = kind.isUrlSecret ? "" : userOf(url)
+  const mayKeep = before?.kind === kind.kind && !before.locked
+  const stored = mayKeep ? storedSecrets(before.fields, url) : []
+  /** The props of the field for a secret part. */
+  const part = (name: string, hint = "", required = false) =>
+    stored.includes(name)
+      ? { name, hint: "Leave it empty to keep the stored one." }
+      : { name, hint, required }
 
   function toBody(field: (name: string) => string) {
     const problem = kind.isUrlSecret ? "" : urlProblem(url)
@@ -100,7 +107,8 @@ export function ConnectionForm({ before, name, isForAlerts, onClose }: Connectio
     for (const more of ["header", "from", "to", "routing_key"]) {
       if (field(more)) fields[more] = field(more)
     }
-    return { kind: kind.kind, fields }
+    const keep = stored.filter((name) => !field(name) && !field(`remove_${name}`))
+    return { kind: kind.kind, fields, ...(keep.length > 0 && { keep }) }
   }
   return (
     <PutDialog
@@ -128,22 +136,20 @@ export function ConnectionForm({ before, name, isForAlerts, onClose }: Connectio
       </label>
       {isPager && (
         <HiddenField
-          name="routing_key"
           label="Routing key"
-          required
-          hint="The integration key of an Events API v2 integration."
+          {...part("routing_key", "The integration key of an Events API v2 integration.", true)}
         />
       )}
       {kind.isUrlSecret ? (
         <HiddenField
-          name="url"
           label="URL"
-          required={!isPager}
-          hint={
+          {...part(
+            "url",
             isPager
               ? `Leave it empty for ${kind.example}.`
-              : `The whole URL is secret. Example: ${kind.example}`
-          }
+              : `The whole URL is secret. Example: ${kind.example}`,
+            !isPager,
+          )}
         />
       ) : (
         <label>
@@ -158,14 +164,23 @@ export function ConnectionForm({ before, name, isForAlerts, onClose }: Connectio
           />
         </label>
       )}
-      {user && <HiddenField name="password" label={`Password of ${user}`} />}
-      {kind.hasHeader && !user && (
+      {user && <HiddenField label={`Password of ${user}`} {...part("password")} />}
+      {kind.hasHeader && (!user || stored.includes("header")) && (
         <HiddenField
-          name="header"
           label="Header"
-          hint="Optional, such as Authorization: Bearer TOKEN"
+          {...part("header", "Optional, such as Authorization: Bearer TOKEN")}
         />
       )}
+      {stored
+        .filter((name) => name === "password" || name === "header")
+        .map((name) => (
+          <fieldset key={name}>
+            <label className="put-form-choice">
+              <input type="checkbox" name={`remove_${name}`} />
+              Remove the stored {name}
+            </label>
+          </fieldset>
+        ))}
       {kind.kind === "mail" && (
         <>
           <label>

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest"
-import { toEdit, urlProblem, userOf, withPassword } from "./connection_url"
+import { storedSecrets, toEdit, urlProblem, userOf, withPassword } from "./connection_url"
 
 test("a password becomes a part of the URL", () => {
   const url = "postgresql://etl@db.example.org/dw?sslmode=require"
@@ -20,4 +20,14 @@ test("a shown URL can be edited", () => {
   expect(urlProblem(toEdit("postgresql://etl:***@db/dw"))).toBe("")
   expect(urlProblem("https://crm.example.org/?token=***")).toMatch(/^Replace/)
   expect(urlProblem("postgresql://etl:pw@db/dw")).toMatch(/^Leave the password out/)
+})
+
+test("an edit can keep the secrets that are stored", () => {
+  const shown = { url: "https://bot:***@crm/api", header: "X-Key: ***" }
+  expect(storedSecrets(shown, "https://bot@crm:81/api")).toEqual(["password", "header"])
+  expect(storedSecrets(shown, "https://crm/api")).toEqual(["header"])
+  expect(storedSecrets({ url: "https://pd/***", routing_key: "***" }, "")).toEqual([
+    "url",
+    "routing_key",
+  ])
 })

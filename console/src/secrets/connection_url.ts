@@ -20,6 +20,17 @@ export const withPassword = (url: string, password: string): string =>
 /** Returns a URL that the API has shown, to be edited: without the place of its password. */
 export const toEdit = (url: string): string => url.replace(`:${HIDDEN}@`, "@")
 
+/** The secret parts that a stored connection has, and that an edit with this URL can keep. */
+export function storedSecrets(shown: Record<string, string>, url: string): string[] {
+  const parts = {
+    url: shown.url?.endsWith(`/${HIDDEN}`),
+    password: shown.url?.includes(`:${HIDDEN}@`) && URL_PARTS.test(url),
+    header: shown.header,
+    routing_key: shown.routing_key,
+  }
+  return Object.entries(parts).flatMap(([name, isStored]) => (isStored ? [name] : []))
+}
+
 /** Returns why a URL cannot be sent as it was typed into an open field, or "". */
 export function urlProblem(url: string): string {
   if (url.includes(HIDDEN)) return `Replace ${HIDDEN} with the secret value.`

@@ -1,9 +1,11 @@
 import { useState } from "react"
 import { address } from "../api/http"
 import { useMay } from "../api/me"
-import type { Connection, Secret } from "../api/types"
+import { useRead } from "../api/queries"
+import type { AlertRuleList, Connection, Secret } from "../api/types"
 import { ActionButton } from "../parts/action_button"
 import { Ago } from "../parts/live"
+import { count } from "../parts/text"
 import { State } from "../states/mark"
 import { ConnectionForm } from "./connection_form"
 import { Scope } from "./scope"
@@ -38,6 +40,16 @@ function Row({ item }: { item: Item }) {
   // Servers use the other kinds of connections.
   const role = isConnection && !["sql", "http"].includes(item.kind) ? "admin" : "author"
   const mayReplace = useMay(role, workflows)
+  const isChannel = role === "admin" && mayReplace
+  const rules = useRead<AlertRuleList>(isChannel ? address(["alerts", "rules"]) : null)
+  const using = rules.data?.items.filter(({ to }) => to === name) ?? []
+  const effect = isChannel
+    ? "Nothing can be sent to it until you add it again."
+    : "Tasks that use it will fail until you add it again."
+  const users =
+    using.length > 0
+      ? `It gets the alerts of ${count(using.length, "rule")}, for ${using.map((rule) => rule.workflows).join(", ")}. `
+      : ""
   const close = () => setEditing(false)
   const path = [isConnection ? "connections" : "secrets", name]
   const label = workflows === "*" ? name : `${name} for ${workflows}`
@@ -75,7 +87,7 @@ function Row({ item }: { item: Item }) {
           plain
           confirm={{
             title: `Delete ${label}?`,
-            text: "Tasks that use it will fail until you add it again. The value can't be recovered.",
+            text: `${users}${effect} The value can't be recovered.`,
             action: "Delete",
           }}
         />

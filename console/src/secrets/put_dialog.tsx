@@ -1,10 +1,10 @@
-import { useMutation } from "@tanstack/react-query"
 import type { ReactNode } from "react"
 import { useMayChange } from "../api/connection"
 import { address, send } from "../api/http"
 import { refresh } from "../api/queries"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import { patternToSend, ScopeField } from "./scope"
 import "./put_dialog.css"
 
@@ -27,7 +27,7 @@ interface PutDialogProps {
 export function PutDialog(props: PutDialogProps) {
   const { title, section, before, name = "", isForAll, toBody, onClose, children } = props
   const mayChange = useMayChange()
-  const put = useMutation({
+  const put = useChange({
     // The form is an argument, and not its values, which a mutation would keep.
     mutationFn: async (form: HTMLFormElement) => {
       const data = new FormData(form)

@@ -1,4 +1,4 @@
-import { useMutation, useQuery } from "@tanstack/react-query"
+import { useQuery } from "@tanstack/react-query"
 import { useState } from "react"
 import { useMayChange } from "../api/connection"
 import { address, type Problem, read, send } from "../api/http"
@@ -6,6 +6,7 @@ import { refresh } from "../api/queries"
 import type { Variable } from "../api/types"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import { HiddenField } from "./hidden_field"
 import { patternToSend, ScopeField } from "./scope"
 import { brokenJson, withLineBreaksOf } from "./variable_text"
@@ -64,7 +65,7 @@ function Form({ before, value = "", wasSecret, onClose }: FormProps) {
   const [broken, setBroken] = useState("")
   const kind = before?.kind ?? "variable"
   const scope = before?.workflows === "*" ? "" : ` --for '${before?.workflows}'`
-  const put = useMutation({
+  const put = useChange({
     // The form is an argument, and not its values, which a mutation would keep.
     mutationFn: async (form: HTMLFormElement) => {
       const data = new FormData(form)

@@ -1,4 +1,3 @@
-import { useMutation } from "@tanstack/react-query"
 import { useState } from "react"
 import { address, send } from "../api/http"
 import { useMayAs } from "../api/me"
@@ -8,6 +7,7 @@ import { RollBackAlias } from "../models/roll_back_alias"
 import { ActionButton } from "../parts/action_button"
 import { Dialog } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import { go } from "../routes/hash"
 
 /** The buttons that change a service. They ask first where users would notice it. */
@@ -88,8 +88,8 @@ export function RollBack({ service: { name, version } }: { service: Service }) {
 
 /** The ways out of a rejection: give the version up, or try it again. */
 export function AfterRejection({ service }: { service: Service }) {
-  const { name, alias, alias_rejected, rejected } = service
-  if (!rejected && !alias_rejected) return null
+  const { name, alias, alias_rejected, rejected, actions } = service
+  if (!actions.includes("retry")) return null
   return (
     <>
       {alias_rejected ? <RollBackAlias name={alias} /> : <RollBack service={service} />}
@@ -105,7 +105,7 @@ export function AfterRejection({ service }: { service: Service }) {
           action: "Retry",
         }}
       />
-      {rejected.endsWith(" finish`") && (
+      {actions.includes("finish") && (
         <ActionButton
           needs={["operator", name]}
           label="Serve anyway"
@@ -128,7 +128,7 @@ const MAX_REPLICAS = 100
 function Scale({ service: { name, replicas } }: { service: Service }) {
   const [wanted, setWanted] = useState<string | null>(null)
   const mayChange = useMayAs("operator", name)
-  const scale = useMutation({
+  const scale = useChange({
     mutationFn: (count: number) =>
       send(address(["services", name, "scale"]), { body: { replicas: count } }),
     onSuccess: () => setWanted(null),

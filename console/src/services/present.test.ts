@@ -54,6 +54,7 @@ const service = (name: string, fields: Partial<Service> = {}): Service => ({
   update: null,
   rejected: "",
   alias: "",
+  actions: [],
   alias_rejected: "",
   scaling: "",
   errors: "",

@@ -1,4 +1,3 @@
-import { useMutation } from "@tanstack/react-query"
 import { useState } from "react"
 import { address, send } from "../api/http"
 import { useMayAs } from "../api/me"
@@ -7,6 +6,7 @@ import type { Service } from "../api/types"
 import { Confirm } from "../parts/dialog"
 import { Ago } from "../parts/live"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import { revisionName } from "./present"
 import "./update_steps.css"
 
@@ -22,11 +22,9 @@ export function UpdateSteps({ service, update }: UpdateStepsProps) {
   const { steps, step, share, since, paused } = update
   const [isRejecting, setRejecting] = useState(false)
   const mayChange = useMayAs("operator", service.name)
-  const steer = useMutation({
-    mutationFn: (action: string) =>
-      send(address(["services", name, "update"]), { body: { action } }),
-    onSettled: () => refresh(),
-  })
+  const act = (action: string) =>
+    send(address(["services", name, "update"]), { body: { action } }).finally(refresh)
+  const steer = useChange({ mutationFn: act })
   const isDisabled = steer.isPending || !mayChange
   const button = (label: string, action: string) => (
     <button
@@ -73,7 +71,7 @@ export function UpdateSteps({ service, update }: UpdateStepsProps) {
           title={`Reject ${newest}?`}
           action="Reject"
           onClose={() => setRejecting(false)}
-          onConfirm={() => steer.mutate("reject")}
+          onConfirm={() => act("reject")}
         >
           <p>{revisionName(service.live, service.live_model)} receives all requests again.</p>
         </Confirm>

@@ -1,9 +1,15 @@
 import type { Service } from "../api/types"
-import { withButtons } from "../parts/advice"
 import { useRunReasons } from "../parts/run_reasons"
 import { count } from "../parts/text"
 import { WithCode } from "../parts/with_code"
-import { explainedRuns, missingReasons, needsPerson, plainReason, revisionName } from "./present"
+import {
+  explainedRuns,
+  missingReasons,
+  needsPerson,
+  plainReason,
+  revisionName,
+  takesRequests,
+} from "./present"
 
 /** Why replicas of services that need a person have no worker, by run. */
 export const useWhy = (services: Service[], now: number): Map<string, string> =>
@@ -34,8 +40,8 @@ export function Why({ service, why }: WhyProps) {
       )}
       {rejected && (
         <p>
-          {newest} was rejected: <WithCode text={withButtons(rejected)} />.{" "}
-          <b>{live} keeps serving.</b>
+          {newest} was rejected: <WithCode text={rejected} />.{" "}
+          {takesRequests(service) && service.live > 0 && <b>{live} keeps serving.</b>}
         </p>
       )}
       {alias_rejected && (

@@ -3,7 +3,9 @@
  * names the metric and the direction, and you can change both.
  */
 
-const LOWER = "loss error err mse rmse mae mape rmsle logloss mlogloss perplexity ppl wer cer nll"
+const LOWER =
+  "loss error err mse rmse mae mape smape msle rmsle logloss mlogloss perplexity ppl wer cer nll" +
+  " brier deviance crps ece eer fid fpr fnr aic bic bouldin"
 const HIGHER = "auc accuracy acc f1 r2 score precision recall map bleu rouge iou reward ndcg"
 const HELD_OUT = "val valid validation eval test dev cv oof"
 const BOOKKEEPING =

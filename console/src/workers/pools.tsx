@@ -1,9 +1,12 @@
+import { useState } from "react"
 import { address } from "../api/http"
+import { useMay } from "../api/me"
 import { CALM_MS, useRead } from "../api/queries"
 import type { Pool, PoolList } from "../api/types"
 import { ProblemText } from "../parts/problem_text"
 import { count, number } from "../parts/text"
 import { href, runPath } from "../routes/hash"
+import { PoolForm } from "./pool_form"
 import "./pools.css"
 
 /** At most so many tasks of a pool are named. */
@@ -26,12 +29,16 @@ export function Pools() {
   )
 }
 
-function Row({ pool: { name, used, places, waiting, holders } }: { pool: Pool }) {
+function Row({ pool }: { pool: Pool }) {
+  const { name, used, places, rate, waiting, holders } = pool
+  const [isEditing, setEditing] = useState(false)
+  const isAdmin = useMay("admin")
   return (
     <li className="pool">
       <h3 className="cut-text">{name}</h3>
       <span>
         {number(used)} of {count(places, "slot")} used
+        {rate && <span className="quiet">, rate {rate}</span>}
       </span>
       <span className={waiting > 0 ? "tone-warn" : "quiet"}>
         {waiting > 0 ? `${count(waiting, "task")} waiting` : "none waiting"}
@@ -46,6 +53,17 @@ function Row({ pool: { name, used, places, waiting, holders } }: { pool: Pool })
           <span className="quiet">and {number(holders.length - MAX_NAMED)} more</span>
         )}
       </span>
+      {isAdmin && (
+        <button
+          type="button"
+          className="button plain"
+          aria-label={`Edit pool ${name}`}
+          onClick={() => setEditing(true)}
+        >
+          Edit
+        </button>
+      )}
+      {isEditing && <PoolForm pool={pool} onClose={() => setEditing(false)} />}
     </li>
   )
 }

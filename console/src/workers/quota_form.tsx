@@ -1,10 +1,10 @@
-import { useMutation } from "@tanstack/react-query"
 import { useMayChange } from "../api/connection"
 import { address, send } from "../api/http"
 import { refresh } from "../api/queries"
 import type { Quota } from "../api/types"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import "../secrets/put_dialog.css"
 
 const LIMITS = [
@@ -23,7 +23,7 @@ interface QuotaFormProps {
 
 export function QuotaForm({ before, taken = [], onClose }: QuotaFormProps) {
   const mayChange = useMayChange()
-  const put = useMutation({
+  const put = useChange({
     mutationFn: async (data: FormData) => {
       const pattern = before?.pattern ?? String(data.get("pattern")).trim()
       if (taken.some((each) => each.pattern === pattern)) {

@@ -12,6 +12,7 @@ import {
   type Text,
   type Texts,
   toText,
+  withDefaults,
 } from "./form_values"
 
 const read = (param: Omit<Param, "name">, text: Text) => {
@@ -114,4 +115,15 @@ test("a model has a text for each field, and invalid JSON in one is never sent",
   expect(splitModel(fields, '{"tags": ["a"]}')).toEqual({ limit: "10", tags: '["a"]' })
   expect(send("5", "").params).toEqual({ c: { limit: 5 } })
   expect(Object.keys(send("5", "[a").errors)).toEqual(["c"])
+})
+
+test("what a field shows is sent, unless the server would choose the same", () => {
+  const region: Param = { name: "region", default: "us" }
+  const scheduled = withDefaults([region], { region: "eu" })
+  expect(scheduled.map(initialText)).toEqual(["eu"])
+  expect(readTexts(scheduled, { region: "eu" }).params).toEqual({})
+  expect(readTexts(scheduled, { region: "us" }).params).toEqual({ region: "us" })
+  expect(readTexts([region], { region: "us" }, { region: "eu" }).params).toEqual({ region: "us" })
+  const choice = { ...region, choices: ["us", ""] }
+  expect(readTexts([choice], { region: "" }).params).toEqual({ region: "" })
 })

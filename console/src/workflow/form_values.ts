@@ -6,6 +6,7 @@
 import { parseJson, writeJson } from "../api/json"
 import { emptyRecord, own } from "../api/names"
 import type { FieldProblem } from "../api/types"
+import { readInteger, readNumber } from "../parts/numbers"
 import type { Param, ValueSchema } from "./definition"
 import { describeDefault, hasTemplate } from "./template_text"
 
@@ -85,18 +86,32 @@ export interface Filled {
   errors: Record<string, string>
 }
 
-/** Makes the params of a request from the texts of a form. */
-export function readTexts(params: Param[], texts: Texts): Filled {
+/** Gives params the defaults that apply instead of their own, such as those of a schedule. */
+export const withDefaults = (params: Param[], values: Record<string, unknown>): Param[] =>
+  params.map((param) =>
+    Object.hasOwn(values, param.name)
+      ? { ...param, required: false, default: values[param.name] }
+      : param,
+  )
+
+const mayBeEmpty = (param: Param): boolean =>
+  controlOf(param) === "text" ? typeOf(param) === "str" : choicesOf(param).includes("")
+
+/**
+ * Makes the params of a request from the texts of a form. `first` has the texts that the form began
+ * with: a field that you change back to its default is sent, so that no earlier value applies.
+ */
+export function readTexts(params: Param[], texts: Texts, first: Texts = texts): Filled {
   const filled: Filled = { params: emptyRecord(), errors: emptyRecord() }
   for (const param of params) {
     const text = own(texts, param.name) ?? null
-    if (text === initialText(param)) {
+    if (text === initialText(param) && (text === "" || text === (own(first, param.name) ?? null))) {
       // The form shows the defaults of a required model's fields, so they count as given.
       if (param.required && param.fields?.length) filled.params[param.name] = {}
       continue
     }
     // A field that was cleared has its default again, but a text can be empty.
-    if (text === "" && (controlOf(param) !== "text" || typeOf(param) !== "str")) continue
+    if (text === "" && !mayBeEmpty(param)) continue
     try {
       filled.params[param.name] = text === null ? null : toValue(param, text)
     } catch (error) {
@@ -133,9 +148,9 @@ function toValue(schema: ValueSchema, text: string): unknown {
   }
   switch (typeOf(schema)) {
     case "int":
-      return /^\s*[-+]?\d+\s*$/.test(text) ? integer(text) : text
+      return readInteger(text) ?? text
     case "float":
-      return text.trim() !== "" && Number.isFinite(Number(text)) ? Number(text) : text
+      return readNumber(text) ?? text
     case "date":
     case "datetime":
     case "decimal":
@@ -147,11 +162,6 @@ function toValue(schema: ValueSchema, text: string): unknown {
     default:
       return text
   }
-}
-
-function integer(text: string): number | bigint {
-  const value = Number(text)
-  return Number.isSafeInteger(value) ? value : BigInt(text.replace("+", ""))
 }
 
 function readAny(text: string): unknown {

@@ -1,4 +1,3 @@
-import { useMutation } from "@tanstack/react-query"
 import { type FormEvent, useEffect, useId, useRef, useState } from "react"
 import { startRun } from "../api/changes"
 import { Problem } from "../api/http"
@@ -8,6 +7,7 @@ import { newRunId } from "../api/run_id"
 import type { Run } from "../api/types"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
+import { useChange } from "../parts/use_change"
 import { go, runPath } from "../routes/hash"
 import { dataDate, sameTick } from "../run/tick"
 import type { Definition, Param } from "./definition"
@@ -42,7 +42,7 @@ interface StartFormProps {
 export function StartForm({ name, definition, isPaused, earlier, onClose }: StartFormProps) {
   const params = settableParams(definition)
   const given = earlier ? spreadKeys(definition.params ?? [], earlier.params) : {}
-  const [texts, setTexts] = useState<Texts>(() =>
+  const [first] = useState<Texts>(() =>
     Object.fromEntries(
       params.map((param) => [
         param.name,
@@ -50,10 +50,11 @@ export function StartForm({ name, definition, isPaused, earlier, onClose }: Star
       ]),
     ),
   )
+  const [texts, setTexts] = useState(first)
   const [errors, setErrors] = useState<Record<string, string>>({})
   // One ID for all attempts of this form: a double click or a repeated request starts one run.
   const [id] = useState(newRunId)
-  const start = useMutation<unknown, Problem, Record<string, unknown>>({
+  const start = useChange<unknown, Problem, Record<string, unknown>>({
     mutationFn: (values) => startRun(id, name, values, earlier && sameTick(earlier)),
     onSuccess: () => go(runPath(id)),
     onError: (problem) => setErrors(byField(problem.problems).fields),
@@ -67,7 +68,7 @@ export function StartForm({ name, definition, isPaused, earlier, onClose }: Star
   const mayChange = useMayAs("operator", name)
   function submit(event: FormEvent) {
     event.preventDefault()
-    const filled = readTexts(params, texts)
+    const filled = readTexts(params, texts, first)
     // Otherwise, the new run would take over the keys that are back at their defaults.
     for (const owner of params) if (earlier && owner.keys) filled.params[owner.name] ??= {}
     setErrors(filled.errors)
@@ -78,7 +79,7 @@ export function StartForm({ name, definition, isPaused, earlier, onClose }: Star
       {isPaused && <PausedNote name={name} />}
       {earlier?.tick_local && <p>This run is for {dataDate(earlier)}.</p>}
       {params.length === 0 && <p className="quiet">This workflow has no params.</p>}
-      <form ref={form} className="start-form" onSubmit={submit} noValidate>
+      <form ref={form} className="start-form" onSubmit={submit}>
         {params.map((param) => (
           <Field
             key={param.name}
@@ -224,9 +225,11 @@ function Input({ param, text, onChange, more }: InputProps) {
     const choices = choicesOf(param).map((choice) => toText(param, choice) ?? "null")
     return (
       <select {...more} value={value} onChange={(event) => onChange(event.target.value)}>
-        {!choices.includes(value) && <option value="">{hintOf(param, text)}</option>}
+        {!choices.includes(value) && <option value={value}>{value || hintOf(param, text)}</option>}
         {choices.map((choice) => (
-          <option key={choice}>{choice}</option>
+          <option key={choice} value={choice}>
+            {choice}
+          </option>
         ))}
       </select>
     )

@@ -419,6 +419,10 @@ class Vault(Protocol):
         """Encrypts and stores a connection. See `put_secret`."""
         ...
 
+    def read_connection(self, name: str, scope: str, kind: ConnectionKind) -> dict[str, str]:
+        """Returns the fields of a connection. Raises InvalidInput and VaultLocked."""
+        ...
+
     async def copy(self, name: str, source: str, scope: str, by: str) -> bool | Refusal:
         """Stores the value that an item has for the pattern `source` for a chosen pattern."""
         ...

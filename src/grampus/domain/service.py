@@ -54,6 +54,13 @@ def finish_command(name: str) -> str:
     return f"`grampus service rollout {name} finish`"
 
 
+def rejection_actions(name: str, rejected: str, alias_rejected: str) -> list[str]:
+    """Returns the actions on a rollout that apply after a rejection, given its stored reasons."""
+    if finish_command(name) in rejected:
+        return ["retry", "finish"]
+    return ["retry"] if rejected or alias_rejected else []
+
+
 def retry_advice(name: str) -> str:
     """Ends the reason for rolling back a version that had a standby."""
     return f"To serve it anyway, run `grampus service rollout {name} retry`, and then `finish`"

@@ -124,3 +124,27 @@ def test_a_restored_cluster_has_its_secrets_if_the_key_is_there(tmp_path: Path) 
     file.with_name("snapshot.key").write_text(format_backup_key(keys))
     assert restored("refused")
     assert restored("other-place", file.with_name("snapshot.key"))
+
+
+def test_an_edit_keeps_the_secrets_that_it_names(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        async def put(fields: dict[str, str], *keep: str, kind: str = "webhook") -> Any:
+            body = {"kind": kind, "fields": fields, "keep": keep}
+            return await node.client.put(f"{API}/connections/crm", json=body)
+
+        def stored() -> dict[str, str]:
+            fields = node.app.state.shared.backend.vault.connection("crm").fields
+            return {name: fields[name] for name in ("url", "header") if name in fields}
+
+        url, header = "https://bot:p%40ss%2F@crm/hook", f"X-Key: {TOKEN}"
+        assert (await put({}, "url")).status_code == 422
+        await put({"url": url, "header": header})
+        await put({"url": "https://bot@crm:81/hook"}, "password", "header")
+        assert stored() == {"url": url.replace("crm", "crm:81"), "header": header}
+        await put({"url": ""}, "url")
+        assert stored() == {"url": url.replace("crm", "crm:81")}
+        assert (await put({"url": "https://bot@[crm"}, "password")).status_code == 422
+        # As another kind, tasks could read it.
+        assert (await put({}, "url", kind="http")).status_code == 422
+
+    play(tmp_path, scenario)

@@ -21,6 +21,7 @@ from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.service import WORKBENCH, service_path
 from grampus.domain.workflow import Notebook, Task, Workflow
 from grampus.errors import InvalidInput
+from grampus.ledger.alerts.commands import MuteAlerts
 from grampus.ledger.bucket.commands import UnsetBucket
 from grampus.ledger.quotas.commands import SetQuota
 from tests.support.looped import looped
@@ -105,6 +106,8 @@ def test_which_files_a_plan_does_not_show_because_they_may_have_passwords(path, 
     ("command", "expected"),
     [
         (SetQuota(0, "ml_*", 4, 0, None), "ml_* slots=4 gpus=0"),
+        (MuteAlerts(0, "etl", 0, "ada"), "etl unmuted"),
+        (MuteAlerts(0, "etl", 1000, "ada"), "etl until 1970-01-01T00:00:01.000Z"),
         (UnsetBucket(0, True), "bucket abandoned"),
         (UnsetBucket(0, False), "bucket"),
     ],

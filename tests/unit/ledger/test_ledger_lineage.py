@@ -29,7 +29,7 @@ from grampus.ledger.runs.commands import (
     SubmitTrial,
     pack_definition,
 )
-from grampus.ledger.services.commands import ControlUpdate, DeleteService, StopService
+from grampus.ledger.services.commands import ControlUpdate, DeleteService, ScaleService, StopService
 from tests.support.worlds.deadline_world import HOUR
 from tests.support.worlds.following_world import BOTH, Flows
 from tests.support.worlds.model_services_book import ModelServices
@@ -202,6 +202,17 @@ def test_a_run_for_a_period_comes_after_the_runs_of_that_period():
 def served_at(book, at, visible=ALL_NAMES):
     periods = list_periods(book.queries, "web", at, visible)
     return sorted((each.version, bool(each.canary), each.promoted_by) for each in periods)
+
+
+def test_a_service_that_is_deleted_without_replicas_serves_nothing():
+    book = ModelServices()
+    book.serve(alias="prod")
+    book.settle()
+    book.do(ScaleService(book.at, "web", 0, "ann"))
+    book.settle()
+    assert served_at(book, book.at + 1)
+    book.do(DeleteService(book.at, "web", "ann"))
+    assert not served_at(book, book.at + 1)
 
 
 def test_every_moment_of_a_service_has_its_versions_and_who_promoted_them():

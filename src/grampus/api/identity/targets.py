@@ -5,7 +5,7 @@ from __future__ import annotations
 from grampus.api.schemas.base import time_text
 from grampus.ledger.access.commands import AddPerson, CreateApiToken, GrantRole, RevokeRole
 from grampus.ledger.airflow.commands import StartDagRun
-from grampus.ledger.alerts.commands import AddLabeledAlertRule
+from grampus.ledger.alerts.commands import AddLabeledAlertRule, MuteAlerts
 from grampus.ledger.approvals.commands import AnswerTask
 from grampus.ledger.bucket.commands import SetBucket, UnsetBucket
 from grampus.ledger.datasets.commands import (
@@ -51,6 +51,10 @@ def target_of(command: object) -> str:
             return f"{command.name} from {time_text(first)} to {time_text(last)} done elsewhere"
         case AddLabeledAlertRule():
             return target_of(command.rule)
+        case MuteAlerts(until=until) if until > command.at:
+            return f"{command.scope} until {time_text(until)}"
+        case MuteAlerts():
+            return f"{command.scope} unmuted"
         case SubmitRun() | SubmitPart() | SubmitTrial() | SubmitTrialGroup():
             # Many starts share one row. The story of each run names who started it.
             return command.workflow

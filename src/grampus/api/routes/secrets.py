@@ -53,6 +53,7 @@ from grampus.domain.secrets.connection import (
     TASK_KINDS,
     ConnectionKind,
     read_kind,
+    with_kept,
 )
 from grampus.domain.secrets.secret import CONNECTIONS, NAME_FORMAT, SECRETS, is_secret_name
 from grampus.errors import (
@@ -306,8 +307,12 @@ async def put_connection(
         text = f"there is no such kind of connection{did_you_mean(asked.kind, allowed)}"
         raise InvalidInput([Problem(text, field="kind", allowed=", ".join(allowed))])
     await _check_kind(backend, rights, name, kind)
+    fields = asked.fields
+    if asked.keep:
+        before = backend.vault.read_connection(name, workflows or "*", kind)
+        fields = with_kept(fields, before, asked.keep)
     stored = backend.vault.put_connection(
-        name, kind, asked.fields, scope=workflows, if_stamp=asked.if_revision, by=author
+        name, kind, fields, scope=workflows, if_stamp=asked.if_revision, by=author
     )
     created = await _unwrap(stored)
     return SecretSaved(name=name, workflows=workflows or "*", created=created)

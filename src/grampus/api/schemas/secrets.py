@@ -81,6 +81,12 @@ class ConnectionRequest(HiddenRequest):
         " addresses. `pagerduty` needs `routing_key`, and its `url` has a default.",
         examples=[{"url": "postgresql://etl:correct-horse@db.example.org/dw"}],
     )
+    keep: list[Literal["url", "password", "header", "routing_key"]] = Field(
+        default=[],
+        max_length=4,
+        description="Secret parts that keep their stored value, so that you can change the rest"
+        " without knowing them. The connection must exist, with the same kind.",
+    )
     if_revision: IfRevision = Field(default=None, description=IF_REVISION)
 
 

@@ -175,8 +175,6 @@ def update(
     retry   apply what was rejected or rolled back
 
     The file of the service has the steps, for example `steps: [5, 25, 100]` in `update`."""
-    from grampus.domain.service import finish_command
-
     with connect() as client:
         info = client.service(name).update(action, reason)
     match action:
@@ -186,7 +184,7 @@ def update(
             note(f"{name} is being updated to {newest_text(info)}")
         case Action.reject:
             note(f"{name} {newest_text(info)} is rejected; {live_text(info)} is serving")
-        case Action.finish if finish_command(name) in info.rejected:
+        case Action.finish if "finish" in info.actions:
             note(
                 f"{name} keeps {live_text(info)}, whose probation is over. To serve the rejected"
                 f" {newest_text(info)} instead, run the same command again"

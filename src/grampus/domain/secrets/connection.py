@@ -8,7 +8,8 @@ The other fields that templates can use are parts of the URL.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from contextlib import suppress
 from enum import StrEnum
 from urllib.parse import SplitResult, quote, unquote, unquote_plus, urlsplit
 
@@ -147,6 +148,18 @@ def complete_fields(kind: ConnectionKind, fields: Mapping[str, str]) -> dict[str
     """Returns the fields that a user has given in the form in which they are stored."""
     url = fields.get("url") or (PAGERDUTY_URL if kind is ConnectionKind.PAGERDUTY else "")
     return {**fields, "url": with_hosts_in_query(url)}
+
+
+def with_kept(
+    fields: Mapping[str, str], stored: Mapping[str, str], keep: Collection[str]
+) -> dict[str, str]:
+    """Returns the fields with the stored secrets that `keep` names: fields, or the `password`."""
+    kept = {**fields, **{name: stored[name] for name in keep if name in stored}}
+    password = _split(stored["url"]).password
+    if "password" in keep and password:
+        with suppress(ValueError):  # `check_fields` reports the invalid URL
+            kept["url"] = with_password(kept.get("url", ""), unquote(password))
+    return kept
 
 
 def check_fields(kind: ConnectionKind, fields: Mapping[str, str]) -> None:

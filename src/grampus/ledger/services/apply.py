@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from grampus.domain.service import ENDPOINT_TASK, WORKBENCH
 from grampus.domain.workflow import Workflow, read_workflow
 from grampus.ledger.access.scopes import inherit_scope
+from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.models.rejections import Definitions
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.workflows import apply_workflow, check_needed_version
@@ -33,6 +34,7 @@ from grampus.ledger.services.preflight import begin_preflight
 from grampus.ledger.services.probation import forget_replaced, pass_on_probation
 from grampus.ledger.services.reconcile import end_replica, retire_or_end
 from grampus.ledger.services.scaling import SCALED_DOWN, read_scaling, set_replicas
+from grampus.ledger.services.served import record_served
 from grampus.ledger.services.steps import begin_steps
 from grampus.ledger.services.withdrawn.holds import find_hold, fingerprint
 from grampus.ledger.services.withdrawn.marks import mark_replaced, mark_skipped, release_files
@@ -356,6 +358,8 @@ def delete_service(tx: RunTransaction, command: DeleteService) -> str | Refusal:
         retire_or_end(tx, command.at, command.name, run, "it was deleted")
     for table, column in (("service", "name"), ("service_event", "service")):
         tx.db.execute(f"DELETE FROM {table} WHERE {column} = ?", (command.name,))
+    if tx.version >= GUARD_VERSION:  # Without replicas, nothing else would end its periods.
+        record_served(tx, command.at, command.name)
     forget_replaced(tx, command.name)
     tx.db.execute("DELETE FROM service_withdrawn WHERE service = ?", (command.name,))
     tx.db.execute("UPDATE workflow SET deleted = 1 WHERE name = ?", (command.name,))

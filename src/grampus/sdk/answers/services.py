@@ -160,6 +160,7 @@ class ServiceInfo(Struct, frozen=True, kw_only=True):
     probation: int = 0
     scaling: str = ""
     preflight: tuple[str, ...] = ()
+    actions: tuple[str, ...] = ()
 
     @property
     def is_complete(self) -> bool:

@@ -267,6 +267,15 @@ class Vault:
             raise missing_choice("connection", [name, *put_arguments(kind, shown)])
         return await self._put(CONNECTIONS + name, scope, kind, shown, dict(fields), if_stamp, by)
 
+    def read_connection(self, name: str, scope: str, kind: ConnectionKind) -> dict[str, str]:
+        """Returns the fields of a connection, for an edit that keeps some of them. Raises
+        InvalidInput and VaultLocked."""
+        for item in sealed_items(self._queries, CONNECTIONS + name):
+            if (item.scope, item.kind) == (scope, kind):
+                return self._open(CONNECTIONS + name, item)
+        text = f"there is no {kind} connection {name} for {scope} whose secrets could be kept"
+        raise InvalidInput([Problem(text, field="keep")])
+
     def _needs_choice(self, name: str) -> bool:
         stored = sealed_items(self._queries, name)
         return has_users(self._queries) and not any(each.scope == "*" for each in stored)

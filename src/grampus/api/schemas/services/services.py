@@ -214,6 +214,10 @@ class ServiceAnswer(Answer):
     rejected: str = Field(
         description="Why `version` was rejected, so that `live` stays; else empty."
     )
+    actions: list[Literal["retry", "finish"]] = Field(
+        default=[],
+        description="The actions of `updateService` that lead out of a rejection or rollback now.",
+    )
     alias: str = Field(description="The alias that it follows, or empty.", examples=["delay@prod"])
     scaling: str = Field(
         description="If the service follows its load: its bounds, and why it has this many"
