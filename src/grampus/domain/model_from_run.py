@@ -8,6 +8,10 @@ from collections.abc import Collection, Iterable
 from grampus.errors import NotFound, Refused
 
 _NAMES_SHOWN = 8
+_NOTHING_KEPT = (
+    "A task keeps its files only when it ends, so wait for it or cancel it. Except in a job, its"
+    " `files` option must name them"
+)
 
 
 def left_out_names(line: str) -> list[str]:
@@ -33,7 +37,7 @@ def choose_files(
     if not chosen:
         tops = sorted({"".join(name.partition("/")[:2]) for name in kept})
         listed = ", ".join(tops[:_NAMES_SHOWN]) + (", …" if len(tops) > _NAMES_SHOWN else "")
-        has = f"It has kept {listed}" if tops else "To keep files, set the task's `files` option"
+        has = f"It has kept {listed}" if tops else _NOTHING_KEPT
         raise NotFound(f"{task} has kept no file or folder {path[:200]}. {has}")
     for name in chosen.values():
         if not {"", ".", ".."}.isdisjoint(name.replace("\\", "/").split("/")):
