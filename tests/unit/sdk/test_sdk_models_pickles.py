@@ -168,3 +168,22 @@ def test_saving_with_skops_again_gives_the_same_file(folder: Path) -> None:
     with zipfile.ZipFile(io.BytesIO(contents[0])) as archive:
         named = json.loads(archive.read("schema.json"))["content"]["file"]
         assert archive.read(named) == b"an array"
+
+
+@pytest.mark.parametrize("name", ["model.bin", "model.p", "model"])
+def test_a_pickle_can_have_any_name(folder: Path, name: str) -> None:
+    estimator = pytest.importorskip("sklearn.linear_model").LinearRegression()
+    (folder / name).write_bytes(pickle.dumps(estimator))
+    model = prepare(name)
+    assert (model.format, model.entry) == (ModelFormat.SKLEARN, name)
+    # Old weights of PyTorch begin with such a pickle.
+    (folder / name).write_bytes(pickle.dumps(1234, protocol=2) + b"weights")
+    assert "is not a model that can be served as it is" in refusal(name)
+
+
+@pytest.mark.parametrize("name", ["m.pkl", "m.skops"])
+def test_a_pipeline_that_takes_dicts_needs_no_names_of_columns(folder: Path, name: str) -> None:
+    vectorizer = pytest.importorskip("sklearn.feature_extraction").DictVectorizer()
+    dumps = pytest.importorskip("skops.io").dumps if name == "m.skops" else pickle.dumps
+    (folder / name).write_bytes(dumps(vectorizer.fit([{"a": 1}])))
+    assert "--columns" not in " ".join(prepare(name).notes)

@@ -39,6 +39,7 @@ from grampus.sdk.models.formats.reader import (
     from_mlflow,
     from_onnx,
     from_pickle,
+    has_pickled_model,
     is_onnx,
     is_pickle,
 )
@@ -282,6 +283,8 @@ def _read_source(
         text = "is a module: name the function or class in it that predicts"
         allowed = ", ".join(f"{source}:{name}" for name in names[:MAX_NAMES_SHOWN])
         raise InvalidInput([Problem(text, display(path), allowed=allowed)])
+    if has_pickled_model(path):
+        return from_pickle(path.parent, path.name, modules)
     text = "is not a model that can be served as it is: write a callable that loads it"
     if (path.parent / "config.json").is_file():
         text = "is only a part of a model: add its folder, with the configuration beside it"

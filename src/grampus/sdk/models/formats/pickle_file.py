@@ -36,6 +36,8 @@ _OLD_VERSION = re.compile(rb"_sklearn_version\n(?:p\d+\n)?V([0-9][0-9A-Za-z.]{0,
 #: Attribute of an estimator of scikit-learn that was trained on a table of pandas. It also needs a
 #: table for its predictions.
 _COLUMNS = b"feature_names_in_"
+#: Module of the step that takes each row as a dict, by the names of its columns.
+DICT_VECTORIZER = b"sklearn.feature_extraction._dict_vectorizer"
 #: Matches the names of the columns in a booster of LightGBM, and in one of XGBoost.
 _BOOSTER_COLUMNS = re.compile(
     rb"\nfeature_names=(?!Column_0\s)|feature_names\[#L(?!\0{8}).{8}S", re.DOTALL
@@ -103,7 +105,8 @@ def read_pickle_facts(path: Path) -> PickleFacts:
     return PickleFacts(
         version.decode(), tuple(sorted(modules)), main_class.decode(),
         is_pickle=beginning.startswith(_BEGINNINGS) or rest.endswith(_END),
-        has_names=_COLUMNS in seen, takes_texts=b"sklearn.feature_extraction.text" in seen,
+        has_names=_COLUMNS in seen or DICT_VECTORIZER in seen,
+        takes_texts=b"sklearn.feature_extraction.text" in seen,
         has_code="cloudpickle" in modules,
         lacks_categories=_XGBOOST_CATEGORY in seen and _XGBOOST_CATEGORIES not in seen,
     )  # fmt: skip

@@ -67,6 +67,12 @@ def is_pickle(path: Path) -> bool:
     return path.suffix in PICKLES
 
 
+def has_pickled_model(path: Path) -> bool:
+    """Tells by the content, whatever the name. Files of weights can begin like a pickle too."""
+    facts = read_facts(path)
+    return facts.is_pickle and bool(facts.sklearn or facts.modules)
+
+
 def from_mlflow(folder: Path, modules: Path | TaskCode) -> PreparedModel:
     """Returns the model in a folder that MLflow has written. `modules`: where the user's modules
     are searched if the folder lacks them, or the task that has made the model."""

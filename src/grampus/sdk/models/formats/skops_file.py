@@ -11,7 +11,7 @@ from pathlib import Path
 
 from grampus.domain.model import PART_BYTES
 from grampus.errors import InvalidInput, Problem
-from grampus.sdk.models.formats.pickle_file import PickleFacts
+from grampus.sdk.models.formats.pickle_file import DICT_VECTORIZER, PickleFacts
 from grampus.sdk.models.model_files import SourceFile, display
 from grampus.tasks.models.skops_archive import SCHEMA, renumber
 
@@ -43,7 +43,7 @@ def read_skops_facts(path: Path) -> PickleFacts:
         tuple(sorted(modules - {"__main__"})),
         next((name for module, name in sorted(used) if module == "__main__"), ""),
         skops[1].decode() if skops else "",
-        has_names=has_names,
+        has_names=has_names or DICT_VECTORIZER in schema,
         takes_texts=b'"sklearn.feature_extraction.text"' in schema,
     )
 
