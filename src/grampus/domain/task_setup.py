@@ -7,6 +7,7 @@ import re
 from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from grampus.domain.definition.import_path import import_path
 from grampus.domain.definition.python_lines import PYTHON
@@ -18,6 +19,7 @@ NOT_AN_AUTHOR = "only the authors of its workflow may read its code"
 TAKEN_OVER = "it has taken its files over from an earlier run, so register them from there"
 _SCRIPT = re.compile(r"[\w./-]+\.py\b")
 _IMPORTS_FROM_CWD = re.compile(r"\s-[mc]\s")
+_AFTER_NAME = re.compile(r"[=\[ ]")
 #: The version and the commit of each package, by name. A package from a URL has no version.
 Resolution = Mapping[str, tuple[str, str]]
 
@@ -59,6 +61,16 @@ def describe_task(title: str, task: Task | None, resolutions: Sequence[Resolutio
     if isinstance(action, Notebook) and action.file:
         folders.insert(0, posixpath.dirname(action.file))
     return TaskSetup(title, requires, cwd, import_path=tuple(map(posixpath.normpath, folders)))
+
+
+def with_installed(setup: TaskSetup, installed: Sequence[str]) -> TaskSetup:
+    """Lets the lines of `job_files.INSTALLED` replace the pins of the same packages."""
+    if not setup.requires:  # The worker's packages are still unknown.
+        return setup
+    names = {line.partition("==")[0] for line in installed}
+    others = [line for line in setup.requires if _AFTER_NAME.split(line)[0] not in names]
+    pins = [line.partition("+")[0] for line in installed if "==" in line]
+    return replace(setup, requires=canonical_lines([*others, *pins]))
 
 
 def _pinned(requires: Sequence[str], resolutions: Sequence[Resolution]) -> tuple[str, ...]:

@@ -42,6 +42,16 @@ def test_each_trial_keeps_what_it_writes_above_its_folder(ground):
     assert "submit from the folder above" in done.stderr
 
 
+def test_a_job_keeps_a_list_of_what_it_has_installed(ground):
+    command = (
+        "cd $VIRTUAL_ENV/lib/*/site-packages"
+        " && mkdir Blue_Whale-1.0.dist-info blue_whale own-2.dist-info"
+        " && touch own-2.dist-info/direct_url.json"
+    )
+    assert submit(ground, command=command).returncode == 0
+    assert kept(ground) == {"_installed/requirements.txt": "blue-whale==1.0\nown\n"}
+
+
 def test_a_failed_job_keeps_what_it_wrote_to_a_dataset(ground):
     writes = ("--writes", "weights=out")
     assert submit(ground, *writes, command="printf 1 >out/old; printf 1 >log").returncode == 0

@@ -24,7 +24,7 @@ def test_a_folder_a_file_or_everything(path, chosen):
 def test_an_unknown_path_names_what_was_kept(path):
     with pytest.raises(NotFound, match=r"It has kept best\.onnx, model/, model2/$"):
         choose_files(path, KEPT, [], "job")
-    with pytest.raises(NotFound, match="only when it ends.*`files` option"):
+    with pytest.raises(NotFound, match=r"only when it ends.*`files` option"):
         choose_files(path, [], [], "job")
 
 

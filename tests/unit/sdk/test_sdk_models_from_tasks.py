@@ -194,3 +194,22 @@ def test_a_folder_of_mlflow_gets_what_it_was_saved_without(add):
     assert add(model | {"requirements.txt": "pandas==1.5"}, sent)[0] == ("pandas==1.5",)
     with pytest.raises(InvalidInput, match=r"imports prep, .*`code_paths`"):
         add(model)
+
+
+def test_what_a_job_has_installed_comes_before_its_pins(add):
+    model = pickled("pandas", "xgboost", sklearn="1.7.0")
+    installed = "pandas==2.2.0\nscikit-learn==1.7.0\nxgboost==3.0.0+cpu\n"
+    requires, _ = add(model, kept={"_installed/requirements.txt": installed})
+    assert requires == ("pandas==2.2.0", "scikit-learn==1.7.0", "torch==2.1", "xgboost==3.0.0")
+
+
+def test_a_package_that_a_job_has_replaced_from_a_folder_or_url_is_unknown(add):
+    kept = {"_installed/requirements.txt": "pandas\n"}
+    assert add(pickled("sklearn"), kept=kept)[0] == PINNED[1:]
+    with pytest.raises(InvalidInput, match="needs pandas, but the version"):
+        add(pickled("pandas"), kept=kept)
+
+
+def test_what_a_job_has_installed_says_nothing_about_its_workers_packages(add):
+    kept = {"_installed/requirements.txt": "humanize==4.0\n"}
+    assert add(pickled("numpy"), kept=kept, setup=job(pins=()))[0] == ("scikit-learn==1.6.1",)

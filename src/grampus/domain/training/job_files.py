@@ -11,6 +11,9 @@ MAX_KEPT = "_GRAMPUS_MAX_KEPT"
 CHECKPOINTS = "_checkpoints"
 #: Among the kept files, this folder stands for `..`.
 PARENT = "_parent"
+#: This kept file has a line `name==version` for each package that the job has installed by itself.
+#: One from a folder or URL has only its name.
+INSTALLED = "_installed/requirements.txt"
 #: In an attempt that follows another: what a login says about the files of that one.
 EARLIER_VARIABLE = "GRAMPUS_EARLIER_FILES"
 #: The name of a job's only task.

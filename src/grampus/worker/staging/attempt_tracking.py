@@ -35,6 +35,7 @@ from grampus.system.side_work import contained
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.launch import Process
 from grampus.tasks.masking.masks import Masks
+from grampus.tasks.startup.own_layer import LAYER
 from grampus.tasks.tracking import mlflow_launch
 from grampus.tasks.tracking.file_archive import (
     MAX_BYTES,
@@ -63,7 +64,7 @@ CAP_INTERVAL_S = 5.0
 #: No task has these names.
 _RECORD, _ARCHIVE, _EARLIER = "kept.json", "kept.zip", "earlier.files"
 _PIECE_BYTES = 1024 * 1024
-_JOB, _SPLIT = "job.json", "split.mark"
+_JOB, _SPLIT, _INSTALLED = "job.json", "split.mark", "installed.txt"
 
 
 class AttemptTracking:
@@ -155,7 +156,8 @@ class AttemptTracking:
             datasets = tuple(folders_of(task).values())
             writes = tuple(folders_of(task)[use.key] for use in uses_of(task) if use.is_write)
             is_preemptible = task.preemptible is not None
-            job = JobFiles(limit, own, checkpoints, is_preemptible, datasets, writes, folder)
+            layer = "" if rank else process.env.get(LAYER, "")
+            job = JobFiles(limit, own, checkpoints, is_preemptible, datasets, writes, folder, layer)
             (root / _JOB).write_bytes(msgspec.json.encode(job))
         (root / _RECORD).write_bytes(msgspec.json.encode(sources))
 
@@ -258,7 +260,8 @@ class AttemptTracking:
             return [], []
         job = msgspec.json.decode((root / _JOB).read_bytes(), type=JobFiles)
         failed_since = (root / _JOB).stat().st_ctime_ns if has_failed else None
-        extras, left_out = job.select(earlier, was_stopped, bundle, failed_since)
+        installed = job.list_installed(root / _INSTALLED)
+        extras, left_out = job.select(earlier, was_stopped, bundle, failed_since, installed)
         try:
             blobs.require_spare(sum(each.status.st_size for each in extras))
         except OSError:

@@ -5,12 +5,14 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from pathlib import Path
 
 from msgspec import Struct
 
 from grampus.domain.credential_files import find_credentials
+from grampus.domain.definition.canonical_forms import canonical_name
 from grampus.domain.scalars.size import describe_size
-from grampus.domain.training.job_files import CHECKPOINTS, PARENT
+from grampus.domain.training.job_files import CHECKPOINTS, INSTALLED, PARENT
 from grampus.tasks.kinds.shell import SCRIPT_FILE
 from grampus.tasks.tracking.file_archive import MAX_FILES, Extra, LeftOut, withhold
 from grampus.tasks.tracking.mlflow_launch import is_model_link
@@ -31,9 +33,16 @@ class JobFiles(Struct, frozen=True):
     #: Those that it writes, and its own folder even if `folder` is "".
     writes: tuple[str, ...] = ()
     work: str = ""
+    #: The folder with the packages that it installs, or "".
+    layer: str = ""
 
     def select(
-        self, earlier: str, was_stopped: bool, bundle: str, failed_since: int | None = None
+        self,
+        earlier: str,
+        was_stopped: bool,
+        bundle: str,
+        failed_since: int | None = None,
+        installed: Iterable[Extra] = (),
     ) -> tuple[list[Extra], list[LeftOut]]:
         """Returns the files that fit, and the others. `earlier` is the folder with the files of
         earlier attempts, and `bundle` has those that were sent. Small files come first, and then
@@ -46,7 +55,7 @@ class JobFiles(Struct, frozen=True):
             inherited = [x for x in inherited if not any(is_within(x.name, f) for f in self.writes)]
         else:
             written += _describe(self.work, self._undone(failed_since), withheld)
-        own = {each.name: each for each in (*inherited, *written)}
+        own = {each.name: each for each in (*inherited, *written, *installed)}
         wanted = [each for name, each in own.items() if not _is_reserved(name)]
         wanted.sort(key=lambda each: each.status.st_size)
         if not (was_stopped and self.is_preemptible):
@@ -67,6 +76,18 @@ class JobFiles(Struct, frozen=True):
             else:
                 left_out.append(LeftOut(each.name, limit, "skipped"))
         return chosen, left_out
+
+    def list_installed(self, path: Path) -> list[Extra]:
+        """Writes to `path` what the job has installed. Returns that file, unless it's empty."""
+        lines = []
+        for record in Path(self.layer).glob("*-*.dist-info") if self.layer else ():
+            name, _, version = record.stem.partition("-")
+            is_direct = os.path.lexists(record / "direct_url.json")
+            lines.append(canonical_name(name) + ("\n" if is_direct else f"=={version}\n"))
+        if not lines:
+            return []
+        path.write_bytes(os.fsencode("".join(sorted(lines))))
+        return [Extra(INSTALLED, str(path), path.stat())]
 
     def _beside(self, withheld: set[str]) -> Iterator[Extra]:
         """Yields what it has written above its folder."""

@@ -17,7 +17,8 @@ from functools import cache, cached_property, partial
 from pathlib import Path, PurePosixPath
 
 from grampus.domain.path_patterns import is_matched
-from grampus.domain.task_setup import TaskSetup
+from grampus.domain.task_setup import TaskSetup, with_installed
+from grampus.domain.training.job_files import INSTALLED
 from grampus.errors import InvalidInput, Problem
 from grampus.sdk.loading.bundle import PROJECT_LIMIT
 from grampus.sdk.loading.packages import imported_modules
@@ -39,6 +40,8 @@ class TaskCode:
         include: Iterable[str] = (),
     ) -> None:
         """`include` has the patterns of further files, which start from the task's folder."""
+        if INSTALLED in kept:
+            setup = with_installed(setup, kept[INSTALLED]().read_text(errors="replace").split())
         self.setup = setup
         self._read_bundle, self._kept, self._patterns = read_bundle, kept, tuple(include)
         #: The folders in which modules were found, the first one first.
