@@ -46,7 +46,7 @@ def session_at(monkeypatch):
     def open_(*answers, ttl):
         clock = Mock(now=0, ticks=lambda: clock.now)
         monkeypatch.setattr(sessions, "SystemClock", lambda: clock)
-        monkeypatch.setattr(sessions, "open_session", lambda *_: 1)
+        monkeypatch.setattr(sessions, "open_session", lambda *_, **__: 1)
         each = [
             Mock(url=str(number), request=lambda *_, answer=answer, **__: answer())
             for number, answer in enumerate(answers)
