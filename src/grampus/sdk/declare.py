@@ -20,12 +20,12 @@ from grampus.domain.templates.references import ITEM
 from grampus.domain.workflow import Python
 from grampus.sdk.dynamic.current import current_caller, submit
 from grampus.sdk.dynamic.futures import Future
-from grampus.sdk.task_names import call_of, note_creation
 from grampus.sdk.tracing.known_options import checks_options
 from grampus.sdk.tracing.lists import strictly
 from grampus.sdk.tracing.marked_templates import marked_defaults
 from grampus.sdk.tracing.refs import Item
 from grampus.sdk.tracing.target import HasTarget, Target
+from grampus.sdk.tracing.task_names import call_of, note_creation
 from grampus.sdk.tracing.trace import Trace, current_trace
 from grampus.tasks.cache.hints import watch_function
 from grampus.tasks.callables import find

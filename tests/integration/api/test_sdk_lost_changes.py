@@ -89,8 +89,6 @@ def test_a_global_is_reported_in_the_second_run_too(refusals_of, dynamic):
         ("from random import choice\ndef fix(n): random.seed(n)\nfix(1)", "choice('ab')", SAME),
         ("np.random.seed(0)", "n > 2 and np.random.rand()", ""),
         ("import pandas\nnp.random.seed(0)", "pandas.Series([1, 2]).sample(n=1)", SAME),
-        ("import pandas\nnp.random.seed(0)", "pandas.Series([1, 2]).sample(1)", SAME),
-        ("import pandas\nnp.random.seed(0)", "pandas.Series([1]).sample(1, random_state=n)", ""),
         ("np.random.seed(0)\nclass Own:\n def sample(n): ...", "Own.sample(n=1)", ""),
         ("if __name__ == '__main__': random.seed(0)", "random.random()", ""),
     ],
@@ -123,63 +121,6 @@ def test_the_settings_of_a_library_stay_in_their_process(
         setattr(library, name, lambda *_: None)
     text = f"import mlflow\n{setup}\n@task\ndef train(): {in_task}\n"
     check(refusals_of(text + declare("flow", f"{body}; train()", dynamic)), expected)
-
-
-STEPS = """
-import os, random, mlflow
-from grampus import task
-RATES, LIMIT = {"EUR": 1}, 1
-def raise_limit():
-    global LIMIT
-    LIMIT += 1
-"""
-NOT_IMPORTED = "a worker doesn't import program.py for `step`"
-
-
-@pytest.mark.parametrize("dynamic", [False, True])
-@pytest.mark.parametrize(
-    ("in_workflow_file", "in_task_file", "in_task", "expected"),
-    [
-        ("os.environ['LOST_CHANGE'] = 'test'", "", "os.getenv('LOST_CHANGE')", NOT_IMPORTED),
-        ("steps.RATES['EUR'] = 2", "", "RATES['EUR']", NOT_IMPORTED),
-        ("steps.RATES.update(EUR=2)", "", "RATES['EUR']", NOT_IMPORTED),
-        ("steps.LIMIT += 1", "", "LIMIT", NOT_IMPORTED),
-        ("steps.raise_limit()", "", "LIMIT", NOT_IMPORTED),
-        ("random.seed(1)", "", "random.random()", NOT_IMPORTED),
-        ("import mlflow; mlflow.set_experiment('a')", "", "LIMIT", ""),
-        ("import mlflow; mlflow.set_experiment('a')", "", "mlflow.start_run()", NOT_IMPORTED),
-        ("random.seed(1)", "random.seed(1)", "random.random()", ""),
-        ("random.seed(1)", "", "LIMIT > 1 and random.random()", ""),
-        ("random.seed(1)", "", "random.seed(2), random.random()", ""),
-        ("random.seed()", "", "random.random()", ""),
-        ("os.environ['LOST_CHANGE'] = 'test'", "", "os.getenv('OTHER'), dict(os.environ)", ""),
-        (
-            "os.environ['LOST_CHANGE'] = 'a'",
-            "os.environ['LOST_CHANGE'] = 'a'",
-            "os.getenv('LOST_CHANGE')",
-            "",
-        ),
-        ("steps.RATES['NOK'] = 2; RATES = steps.RATES; LIMIT = 2", "", "RATES['EUR'], LIMIT", ""),
-        ("if __name__ == '__main__': steps.LIMIT = 2", "", "LIMIT", ""),
-    ],
-)
-def test_the_top_of_the_workflows_file_does_not_reach_a_task_in_another(
-    refusals_of, tmp_path, monkeypatch, in_workflow_file, in_task_file, in_task, expected, dynamic
-):
-    monkeypatch.setitem(sys.modules, "mlflow", library := ModuleType("mlflow"))
-    library.set_experiment = library.start_run = lambda *_: None
-    monkeypatch.setitem(sys.modules, "steps", steps := ModuleType("steps"))
-    file = tmp_path / "project" / "steps.py"
-    file.write_text(f"{STEPS}{in_task_file}\n@task\ndef step(): return {in_task}\n")
-    steps.__file__ = str(file)
-    exec(compile(file.read_text(), file, "exec"), vars(steps))
-    text = f"import steps\n{in_workflow_file}\n"
-    check(refusals_of(text + declare("flow", "steps.step()", dynamic)), expected)
-
-
-def test_the_top_of_a_file_reaches_its_own_tasks(refusals_of):
-    text = "os.environ['LOST_CHANGE'] = 'test'\nCFG['env'] = 'test'\nrandom.seed(1)\n"
-    check(refusals_of(text + declare("flow", "variable(); env(); draw_freely(1)", False)), "")
 
 
 @pytest.mark.parametrize(

@@ -30,15 +30,7 @@ _DRAWS = re.compile(
 
 def library_seeds(footprint: Footprint) -> set[str]:
     """Returns the libraries whose global generator the code seeds."""
-    return _seeded_by([call.name for call in footprint.library_calls])
-
-
-def fixed_seeds(footprint: Footprint) -> set[str]:
-    """Returns the libraries whose global generator gets the same seed each time."""
-    return _seeded_by([call.name for call in footprint.library_calls if _has_seed(call.node)])
-
-
-def _seeded_by(names: list[str]) -> set[str]:
+    names = [call.name for call in footprint.library_calls]
     if any(name.endswith(_SEEDS_ALL) for name in names):
         return set(_SEEDS.values())
     return {_SEEDS[name] for name in names if name in _SEEDS}
@@ -54,7 +46,7 @@ def library_draws(footprint: Footprint) -> set[str]:
         match each:  # pandas and SciPy fall back on NumPy's generator.
             case ast.Call(func=ast.Attribute(attr="sample" | "rvs" as method)):
                 given = _keywords(each)
-                if method == "rvs" or len(each.args) == 1 or given & {"n", "frac", "replace"}:
+                if method == "rvs" or given & {"n", "frac", "replace"}:
                     found |= set() if given & {"random_state", "seed", None} else {"numpy.random"}
     return found
 
@@ -64,8 +56,9 @@ def seeded_draws(footprint: Footprint) -> dict[object, Variable | str]:
     a library."""
     found: dict[object, Variable | str] = {}
     if libraries := library_draws(footprint) - library_seeds(footprint):
-        seeded = fixed_seeds(on_import(footprint.code.values()))
-        found.update((name, name) for name in sorted(libraries & seeded))
+        seeded = on_import(footprint.code.values())
+        seeded.library_calls = [call for call in seeded.library_calls if _has_seed(call.node)]
+        found.update((name, name) for name in sorted(libraries & library_seeds(seeded)))
     resets = footprint.writes + [each for each in footprint.methods if each.steps[-1] in _RESETS]
     for variable in footprint.reads:
         if is_generator(variable.value) and all(v.value is not variable.value for v in resets):
@@ -75,30 +68,19 @@ def seeded_draws(footprint: Footprint) -> dict[object, Variable | str]:
 
 
 def on_import(namespaces: Iterable[dict[str, Any]]) -> Footprint:
-    """Returns the footprint of the top level of modules and of their imports."""
+    """Returns the footprint of the calls at the top level of modules and of their imports."""
     footprint, todo, seen = Footprint(), list(namespaces), set[int]()
     for namespace in todo:
         if id(namespace) in seen:
             continue
         seen.add(id(namespace))
-        add_top_level(footprint, namespace)
         for statement in module_tree(namespace.get("__file__")).body:
+            if isinstance(statement, ast.Expr):
+                footprint.add(statement, namespace, set())
             todo += [
                 vars(sys.modules[name]) for name in _imported(statement) if name in sys.modules
             ]
     return footprint
-
-
-def add_top_level(footprint: Footprint, namespace: dict[str, Any]) -> None:
-    """Adds the calls at the top level of a module, and its assignments to parts of values."""
-    for statement in module_tree(namespace.get("__file__")).body:
-        match statement:
-            case (
-                ast.Expr()
-                | ast.Assign([ast.Attribute() | ast.Subscript()])
-                | ast.AugAssign(ast.Attribute() | ast.Subscript())
-            ):
-                footprint.add(statement, namespace, set())
 
 
 def _imported(statement: ast.stmt) -> list[str]:

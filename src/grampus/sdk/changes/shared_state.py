@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import ast
 import os
-import sys
 from collections import Counter
 from collections.abc import Callable, Container, Mapping, Sequence
 from functools import lru_cache
@@ -20,19 +19,11 @@ from typing import Any
 from grampus.domain.values.later_use import EACH, GLOBAL, LaterUse, Steps
 from grampus.sdk.changes.file_parents import find_escape
 from grampus.sdk.changes.footprint import Footprint, Variable, is_changed_by
-from grampus.sdk.changes.generators import (
-    add_top_level,
-    fixed_seeds,
-    library_draws,
-    library_seeds,
-    on_import,
-    seeded_draws,
-)
+from grampus.sdk.changes.generators import library_draws, library_seeds, seeded_draws
 from grampus.sdk.changes.library_settings import lacks_setting, settings_of, uses_setting
 from grampus.sdk.changes.live_arguments import held_by_frames
 from grampus.sdk.changes.snapshot import Snapshot
 from grampus.sdk.changes.source import function_tree, known_steps, path_of, writes_in
-from grampus.sdk.task_names import call_of
 from grampus.tasks.changes.arguments import SEED_ADVICE
 from grampus.tasks.changes.checks import OncePerTopic
 from grampus.tasks.changes.objects import SCALARS, best_effort, is_record, walk
@@ -58,8 +49,6 @@ class _Task:
         self.footprint = Footprint(function)
         self.draws = seeded_draws(self.footprint)
         self.inputs = _inputs_of(self.footprint)
-        #: By library: the refusal of a draw, if only the top of the workflow's file seeds it.
-        self.unseeded: dict[str, str] = {}
         #: What each of its calls has to check, and the latest of these lists for each line.
         self.uses: list[list[LaterUse]] = []
         self.latest: dict[str, list[LaterUse]] = {}
@@ -78,14 +67,9 @@ class SharedState:
         self._root, self._refuse_once, self._is_dynamic = root, OncePerTopic(refuse), is_dynamic
         self._own = Footprint()
         self._snapshot = Snapshot(self._own)
-        #: The top level of the workflow's file, and that file's name.
-        self._top, self._file = Footprint(enters_tasks=False), ""
         with best_effort:
             self._own = Footprint(workflow, enters_tasks=False)
             self._snapshot = Snapshot(self._own)
-            namespace = unwrapped(workflow).__globals__
-            self._file = os.path.basename(namespace["__file__"])
-            add_top_level(self._top, namespace)
         self._tasks: dict[object, _Task] = {}
         self._writers: list[tuple[Variable, _Task]] = []
         #: The calls that configure a library for other code: who makes each, and what uses it.
@@ -121,17 +105,14 @@ class SharedState:
         uses: list[LaterUse] = []
         with best_effort:
             task = self._task(function, is_workflow)
-            env = options.get("env")
-            env = env if isinstance(env, Mapping) else ()
             if not task.calls:
                 self._check_once(task)
-                with best_effort:  # The other checks go on without it.
-                    self._check_top_level(function, task, env)
             task.calls[line] += 1
             if task.calls[line] > _MAX_CALLS:
                 uses += task.latest[line]
             else:
-                self._check_inputs(task, env)
+                env = options.get("env")
+                self._check_inputs(task, env if isinstance(env, Mapping) else ())
                 self._check_draws(task, uses, options.get("map", []))
                 self._look_ahead(task, uses)
                 task.latest[line] = uses
@@ -157,35 +138,7 @@ class SharedState:
                 "__file__",
             )
 
-    def _check_top_level(
-        self, function: Callable[..., Any], task: _Task, env: Container[object]
-    ) -> None:
-        """A worker imports the module of a task, but not the workflow that calls it."""
-        if not (self._top.writes or self._top.library_calls):
-            return
-        module = call_of(function).partition(":")[0]
-        imported = on_import([vars(sys.modules[module]), *task.footprint.code.values()])
-        cure = (
-            f"but a worker doesn't import {self._file} for {task.name}. Do that at the"
-            f" top of `{module}`, or of a module that it imports"
-        )
-        for variable in task.inputs:
-            if variable.value is os.environ and variable.steps and variable.steps[0] in env:
-                continue
-            if _is_set_by(self._top, variable) and not any(map(variable.overlaps, imported.writes)):
-                text = f"{self._file} sets {_show(variable)} and {task.name} reads it"
-                self._refuse(_show(variable), f"{text}, {cure}")
-        for call, uses in settings_of(self._top).items():
-            if lacks_setting(task.footprint, uses) and uses not in settings_of(imported).values():
-                self._refuse((call, task.name), f"{self._file} calls `{call}()`, {cure}")
-        seeds = fixed_seeds(self._top) - library_seeds(imported) - library_seeds(task.footprint)
-        for name in sorted(seeds & library_draws(task.footprint)):
-            text = f"{self._file} seeds `{name}` and {task.name} draws from it"
-            task.unseeded[name] = f"{text}, {cure}"
-
     def _check_draws(self, task: _Task, uses: list[LaterUse], items: object) -> None:
-        for library, refusal in task.unseeded.items():
-            self._watch(task, uses, _use_of(library, refusal))
         repeats = type(items) is not list or len(items) > 1
         for key, drawn in task.draws.items():
             if repeats or key in self._drawn:
@@ -296,14 +249,6 @@ def _use_by(writer: _Task, variable: Variable, reader: str) -> LaterUse:
     own = next(each for each in writer.footprint.writes if each.overlaps(variable))
     watched = own._replace(steps=variable.steps)
     return _use_of(watched, f"{text}. Return the value, and pass that on")
-
-
-def _is_set_by(footprint: Footprint, variable: Variable) -> bool:
-    """An environment variable counts only if both sides name it."""
-    writes = [each for each in footprint.writes if each.overlaps(variable)]
-    if variable.value is os.environ:
-        return bool(known_steps(variable.steps)) and any(known_steps(x.steps) for x in writes)
-    return bool(writes)
 
 
 def _has(uses: Sequence[LaterUse], use: LaterUse) -> bool:

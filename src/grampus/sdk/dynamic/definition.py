@@ -16,9 +16,9 @@ from grampus.domain.workflow import RESULT_CALL, Action, Python, StartWorkflow
 from grampus.sdk.dynamic.params import ARGUMENT
 from grampus.sdk.dynamic.targets import find_reachable, key_of
 from grampus.sdk.inner_tasks import NOT_AT_TOP
-from grampus.sdk.task_names import call_of
 from grampus.sdk.tracing.param_types import param_classes, untyped_params
 from grampus.sdk.tracing.target import HasTarget, Target
+from grampus.sdk.tracing.task_names import call_of
 from grampus.sdk.tracing.trace import Trace, display_path
 
 _DRIVER = {

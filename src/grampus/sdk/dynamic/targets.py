@@ -17,8 +17,8 @@ from contextlib import suppress
 from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 
-from grampus.sdk.task_names import call_of
 from grampus.sdk.tracing.target import HasTarget, Target
+from grampus.sdk.tracing.task_names import call_of
 
 _PLAIN = (str, bytes, int, float, bool, type(None))
 #: The search ends after this many objects, because a module can hold large data.
