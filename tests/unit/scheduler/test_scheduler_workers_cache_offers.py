@@ -6,12 +6,13 @@ from msgspec.structs import replace
 
 from grampus.domain.cache.entries import CachedResult, CacheUse
 from grampus.domain.run import AttemptState, Value
-from grampus.domain.workflow import Python, Resources, Retry, Shell, Task, Workflow
+from grampus.domain.workflow import Python, Resources, Retry, Shell, Sleep, Task, Workflow
 from grampus.ledger.outputs.commands import ReleaseOutputs
 from grampus.ledger.run_warnings.commands import AnnotateAttempt
 from grampus.ledger.runs.commands import ApplyWorkflow, RetryRun, SubmitTrial, pack_definition
 from grampus.protocol import Invocation
 from grampus.scheduler.workers.cache_offers import make_offer
+from grampus.scheduler.workers.later_uses import has_later_readers
 from tests.support.worlds.family import begun
 from tests.support.worlds.runs_book import Book
 
@@ -313,3 +314,13 @@ def test_a_sub_run_is_as_fresh_as_its_parent(request_):
     db.execute("UPDATE run SET request = ? WHERE id = 'top'", (request_,))
     offer = make_offer(db, invocation(run=family.child()), False, b"s", 0)
     assert ("--fresh" in offer.reason) == (request_ != "x")
+
+
+def test_later_readers_are_declared_later_or_wait_for_a_task():
+    def found(*tasks):
+        workflow = Workflow("w", tasks, bundle="b")
+        return [has_later_readers(workflow, task) for task in tasks]
+
+    a, b, rest = Task("a", Shell("x")), Task("b", Shell("x")), Task("rest", Sleep(1))
+    assert found(a, b, rest) == [True, False, False]
+    assert found(Task("b", Shell("x"), ("a",)), a) == [True, True]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from itertools import takewhile
+from itertools import chain, takewhile
 
 from grampus.domain.flow.elements import element_number
 from grampus.domain.later_uses import find_later_uses
@@ -26,13 +26,17 @@ def may_lose_changes(workflow: Workflow, task: Task, inputs: Iterable[Value]) ->
 
 
 def has_later_readers(workflow: Workflow, task: Task) -> bool:
-    """Returns True if a task that comes later in the program may read the bundle's files."""
+    """Returns True if a task that is declared later, or waits for this one, may read files."""
     if task.airflow or task.cleanup or not workflow.bundle:
         return False
     if task.dynamic == "called":
         return True  # Nobody knows yet what the function calls next.
     later = takewhile(lambda each: each.name != task.name, reversed(workflow.tasks))
-    return any(isinstance(each.action, Python | Shell | Notebook | Sql | Score) for each in later)
+    waiting = (each for each in workflow.tasks if task.name in each.after)  # YAML has any order.
+    return any(
+        isinstance(each.action, Python | Shell | Notebook | Sql | Score)
+        for each in chain(later, waiting)
+    )
 
 
 class LaterUses:

@@ -185,7 +185,7 @@ def read_holdout(file: IO[bytes]) -> Holdout:
             chosen = _choose(labels, min(MAX_ROWS, x.most_rows))
             rows = dict(zip(sorted(chosen), x.read(sorted(chosen)), strict=True))
     except _DAMAGED:
-        raise Unscorable("it isn't a valid npz file") from None
+        raise Unscorable("it isn't a valid npz file or table") from None
     if not chosen:
         raise Unscorable("`y` has no finite value")
     return Holdout(
