@@ -169,7 +169,8 @@ async def test_messages_of_a_removed_server_are_ignored_at_once() -> None:
     assert not reception.accept_request(line, 2, KeysRequest(b""))
     with pytest.raises(Refused, match="was removed"):
         await reception.on_request(line, KeysRequest(b""))
-    assert "was removed" in line.reason
+    # Its client of keys logs this, so it must not advise to empty a folder.
+    assert line.reason == "this server was removed from the cluster"
     assert isinstance(line.sent[0], Goodbye)
 
 

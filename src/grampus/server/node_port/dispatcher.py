@@ -17,6 +17,7 @@ from grampus.api.topic_listeners import TopicListeners
 from grampus.cluster.admission import JOIN, Admission
 from grampus.cluster.join_handler import JOIN_FRAME, JoinHandler
 from grampus.cluster.server_side.key_handler import KEYS, KeyHandler
+from grampus.consensus.members import cause_of_refusal
 from grampus.errors import ProtocolError, Refused
 from grampus.protocol import (
     HELLO_FRAME,
@@ -266,7 +267,8 @@ class NodePort:
             return reason
         if hello.role != SERVER:
             return ""
-        return self._peers.server_refusal(hello, subject) or self._peers.non_member_reason(hello)
+        reason = self._peers.server_refusal(hello, subject) or self._peers.non_member_reason(hello)
+        return cause_of_refusal(reason)
 
     def _close_if_refused(self, connection: Peer) -> str:
         """Closes the connection of a client that was removed meanwhile, and returns the reason, or
