@@ -217,7 +217,7 @@ def test_a_flipped_bit_does_not_reach_the_next_run(user, reused):
 BUNDLE_USERS = {
     "large_seed": f'shell: "cd pair && {RUN}", writes: {{seeded: pair}}',
     "large_wheel": f'shell: "{IN_ENVIRONMENT}", requires: [{WHEEL}, --constraint unused<99]',
-    "large_cache": f'shell: "cd pair && {RUN}", cache: true',
+    "large_cache": f'shell: "cd pair && {RUN}", cache: true, scratch: [pair]',
 }
 
 
