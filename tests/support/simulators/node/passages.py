@@ -90,8 +90,8 @@ class _Server(Server[Message]):
         lanes = _Lanes(workers, self._passages)
         super().__init__(codec, lanes, lanes.greet, tasks, **options)
 
-    def _connection(self) -> Any:
-        return _TicketReader(self._passages, super()._connection)
+    def _plain_connection(self) -> Any:
+        return _TicketReader(self._passages, super()._plain_connection)
 
 
 class PassingFleet(WorkerFleet):
