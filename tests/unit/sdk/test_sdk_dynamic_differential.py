@@ -1,6 +1,7 @@
 """In `local()`, a dynamic workflow gives what plain Python gives, or is refused with the line."""
 
 import pytest
+from msgspec.structs import replace
 
 from grampus.domain.worker_task import needed_definitions
 from grampus.errors import InvalidInput, UsageError
@@ -128,7 +129,8 @@ def test_the_definition_waits_for_new_workers_and_survives_yaml(tmp_path):
     with imported(write_dynamic(tmp_path, "show(graph([1]))")) as module:
         workflow = module.flow.trace().workflow
     assert [task.name for task in workflow.tasks] == ["flow", "graph", "show", "argument"]
-    assert {needed_definitions(task) for task in workflow.tasks if task.name != "graph"} == {9}
+    alone = [replace(task, reuse=False) for task in workflow.tasks if task.name != "graph"]
+    assert set(map(needed_definitions, alone)) == {9}
     (again,), problems = read_yaml(to_yaml(workflow), "flow.yaml")
     assert (again.workflow, problems) == (workflow, [])
 
