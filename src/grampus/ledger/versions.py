@@ -167,12 +167,12 @@ def chains(version: int) -> dict[type[Any], Chain]:
 
 def handlers(version: int) -> Handlers:
     """Returns the command handlers of an apply version."""
-    return Handlers(cluster_handlers.HANDLERS, handlers_of(chains(version)))
+    return Handlers(cluster_handlers.of_version(version), handlers_of(chains(version)))
 
 
 def command_types(to: int) -> list[type[Any]]:
     """Returns the commands of all apply versions up to `to`."""
-    kinds = [*cluster_handlers.HANDLERS, *runs_handlers.HANDLERS]
+    kinds = [*cluster_handlers.of_version(to), *runs_handlers.HANDLERS]
     for subject in SUBJECTS:
         if subject.since <= to:
             kinds += (*subject.commands, *subject.contains)

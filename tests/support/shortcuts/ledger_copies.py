@@ -61,7 +61,8 @@ def _handlers(version):
     """Composing the handlers takes another 5 ms. Some tests change their tables, hence the key."""
     tables = (versions.cluster_handlers.HANDLERS, versions.runs_handlers.HANDLERS)
     key = (len(versions.SUBJECTS), *(tuple(table.items()) for table in tables))
-    return versions.Handlers(tables[0], dict(_composed(version, *key).runs))
+    keys = versions.cluster_handlers.of_version(version)
+    return versions.Handlers(keys, dict(_composed(version, *key).runs))
 
 
 def install():
