@@ -93,8 +93,8 @@ COMMAND_SECTIONS = {
 OPTION_SECTIONS = {
     "submit": {
         "Job": "--name --description --detach --each --max-parallel",
-        "Code and packages": "--folder --no-folder --include --exclude --requires --image --mount"
-        " --env --secret --cwd --spark",
+        "Code and packages": "--folder --no-folder --include --exclude --requires --python --image"
+        " --mount --env --secret --cwd --spark",
         "Resources": "--gpu --gpu-type --gpu-memory --cpu --memory --max-memory --no-enforce"
         " --nodes --engine --label --group --slots --pool --priority",
         "Datasets": "--reads --read-only --writes --shared",
