@@ -149,7 +149,7 @@ class CountedNode:
         yield from self.count_start()
         yield from self.count_chain("shell", lambda _: {"shell": "true"})
         yield from self.count_chain("reuse", call("add_one", reuse=True))
-        yield from self.count_imports("first_run")
+        yield from self.count_imports("first_run", reuse=False)
         yield from self.count_imports("shared_run", reuse="run")
         yield from self.count_reads()
         yield from self.count_stored()

@@ -10,6 +10,7 @@ import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from grampus.domain.access.shares import describe_account, share_of
 from grampus.errors import NotFound, Refused, ServerUnreachable
@@ -21,7 +22,6 @@ from grampus.rpc.wire.tickets import TICKET_MARK
 from grampus.system.syscalls import pidfd_open
 from grampus.worker.endpoints.listeners import Listener
 from grampus.worker.endpoints.relay import RelaySupply
-from grampus.worker.link.routes import Routes
 from grampus.worker.server_selection import Address
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.staging.staged_attempts import StagedAttempts
@@ -34,6 +34,9 @@ from grampus.worker.visits.target import (
     tmux_folder,
     tmux_variables,
 )
+
+if TYPE_CHECKING:
+    from grampus.worker.link.routes import Routes
 
 MAX_PORTS = 64
 #: A port closes when no request has named it for this many seconds.
