@@ -265,6 +265,8 @@ def _task(task: Task) -> dict[str, Any]:
     blank = Task(task.name, task.action)
     apart = ("name", "action", "after", "retry", "python", "either", "failed", "ended")
     shown |= _changed(task, blank, apart) | _needs(task)
+    if isinstance(task.action, Python) and task.dynamic != "driver" and not task.reuse:
+        shown["reuse"] = False  # Reading it back would give it the default.
     if task.pool is not None:
         name, places = task.pool.pool, task.pool.places
         shown["pool"] = name if places == 1 else {name: places}
