@@ -78,9 +78,10 @@ def test_no_list_tells_of_another_team(tmp_path: Path) -> None:
         overview = await vera.get("/overview")
         assert (overview["running"]["count"], overview["waiting"]["count"]) == (1, 1)
         assert await vera.list("/attempts", "count") == [1]
-        assert (await vera.get("/logs:search?grep=x"))["runs"] == len(
-            await vera.list("/runs", "id")
-        )
+        searchable = await vera.list("/runs", "id")
+        for name in await vera.list("/services", "name"):
+            searchable += await vera.list(f"/runs?workflow={name}", "id")
+        assert (await vera.get("/logs:search?grep=x"))["runs"] == len(searchable)
         assert (await vera.get("/pools/db"))["used"] == 2
         assert (await vera.get("/runs/last"))["id"] == runs["etl"]
         assert (await vera.get("/backfills/last"))["id"] == etl.backfill
