@@ -195,7 +195,7 @@ class ClusterNode:
             accepts_worker=lambda hello: True,  # the node port has checked the credential
             blob_handler=self._bucket.blob_handler,
             logs_of=(identity.node, ""),
-            leader=PeerLeaderClient(replica, peers),
+            leader=PeerLeaderClient(replica, peers, lambda asked: self._as_leader.answer(asked)),
             make_services=self._make_services,
             background_tasks=[partial(keep_running, "recording the peers", noting)],
             directory=MemberDirectory(replica),
@@ -221,6 +221,10 @@ class ClusterNode:
         self._handover: Handover = Handover(
             replica, peers, self._controller, identity.me, services.workers.registered,
             clock,
+        )  # fmt: skip
+        self._as_leader: LeaderHandler = LeaderHandler(
+            services.status, services.logs, services.explainer, services.clock,
+            services.traffic, self._handover.answer, services.workers.visit,
         )  # fmt: skip
         services.workers.on_registered = self._handover.on_registered
         services.workers.on_redirected = self._handover.on_redirected
@@ -341,10 +345,7 @@ class ClusterNode:
                 lender=self._lender,
             ),
             self._peer_blobs,
-            LeaderHandler(
-                services.status, services.logs, services.explainer, services.clock,
-                services.traffic, self._handover.answer, services.workers.visit,
-            ),
+            self._as_leader,
             KeyHandler(self._keys, MemberDirectory(replica)),
             services.log_copies, services.advice_on_kept, services.listeners,
             diagnose=services.diagnostics.answer, read_recent=services.read_recent,

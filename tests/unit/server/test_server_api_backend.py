@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -14,13 +15,14 @@ from grampus.errors import NoQuorum, NotLeader, ServerUnreachable
 from grampus.ledger.runs.reason_codes import Explanation, Reason, TaskExplanation
 from grampus.protocol import GetExplanation, LogChunk, Message, ReadLog, Traffic, VersionTraffic
 from grampus.scheduler.core.traffic import TrafficCounts
-from grampus.server.api_backend import traffic
+from grampus.server.api_backend import node_status, traffic
 from grampus.server.api_backend.clock_status import ForwardedClockStatus
 from grampus.server.api_backend.explain import ForwardedExplainer
 from grampus.server.api_backend.leader import NoLeaderClient
 from grampus.server.api_backend.logs import ForwardedLogs
 from grampus.server.api_backend.traffic import ForwardedTraffic
 from grampus.server.api_backend.workers import ForwardedWorkers
+from grampus.server.node_port.leader_client import PeerLeaderClient
 from grampus.server.node_port.leader_handler import LeaderHandler
 from tests.support.looped import looped
 
@@ -60,6 +62,9 @@ class Server:
 
     def leads(self) -> bool:
         return self.is_leader
+
+    async def wait_out_takeover(self) -> None:
+        """Its scheduler starts at once."""
 
     def connected(self) -> dict[int, WorkerLoad]:
         return {7: LOAD, 8: WorkerLoad()}
@@ -211,3 +216,40 @@ async def test_no_other_clock_is_confirmed_if_the_leader_does_not_answer() -> No
     with pytest.raises(NoQuorum):
         await doubt.trust()
     assert await doubt.get_doubt() == follower.doubt != ""
+
+
+class JustElected(Server):
+    """Raft has elected this server, and its scheduler starts when `held` is set."""
+
+    def __init__(self) -> None:
+        super().__init__(False, "no-worker")
+        self.held = asyncio.Event()
+        replica = SimpleNamespace(id=2, leader_id=2, is_leader=True)
+        self.status = node_status.NodeStatus(replica, self, None)
+        self.desk = LeaderHandler(self.status, self, self.explain, self, self.traffic, self)
+        self.client = PeerLeaderClient(replica, None, self.desk.answer)
+
+
+@pytest.mark.parametrize("asks", ["the leader", "a follower"])
+@looped
+async def test_requests_wait_for_the_scheduler_of_a_new_leader(asks) -> None:
+    leader, follower = JustElected(), Server(False, "no-master")
+    follower.leader = leader
+    client = leader.client if asks == "the leader" else follower
+    read = ReadLog(7, 1, "r1", "a", 1, "stdout", 0, 1)
+    answers = asyncio.gather(
+        ForwardedClockStatus(follower.leads, follower, client).trust(),
+        ForwardedLogs(follower, follower, client, follower)(read),
+    )
+    for _ in range(10):
+        await asyncio.sleep(0)
+    assert not answers.done()
+    leader.held.set()
+    assert await answers == ["the clock is 31d ahead", CHUNK]
+
+
+@looped
+async def test_requests_fail_if_the_scheduler_of_a_new_leader_never_starts(monkeypatch) -> None:
+    monkeypatch.setattr(node_status, "TAKEOVER_TIMEOUT_S", 0.01)
+    with pytest.raises(NotLeader):
+        await JustElected().client.request_leader(GetExplanation("r1", ""), 1.0)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 from collections.abc import Callable, Mapping, Sequence
 
 from grampus.api.backend import WorkerLoad
@@ -10,6 +12,9 @@ from grampus.domain.resources.room import Room, Wish
 from grampus.scheduler.core.waiting_reasons.overview import check_wishes, describe_room
 from grampus.scheduler.leadership import Leadership
 from grampus.scheduler.workers.connections import WorkerConnections
+
+#: How long a request waits for the scheduler of a server that was just elected, in seconds.
+TAKEOVER_TIMEOUT_S = 8.0
 
 
 class NodeStatus:
@@ -49,6 +54,13 @@ class NodeStatus:
     def leads(self) -> bool:
         """Returns True while the scheduler runs on this server."""
         return self._leadership.held.is_set()
+
+    async def wait_out_takeover(self) -> None:
+        """Waits for the scheduler if this server was elected, and is still starting it."""
+        if self._replica.is_leader:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(TAKEOVER_TIMEOUT_S):
+                    await self._leadership.held.wait()
 
     def connected(self) -> Mapping[int, WorkerLoad]:
         registrations = self._workers.registrations

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
+
 from grampus.consensus.peers.connections import Peers
 from grampus.consensus.raft.replica import RaftReplica
 from grampus.domain.cluster.member import Member
@@ -9,20 +11,30 @@ from grampus.errors import NoQuorum
 from grampus.protocol import Message, ReadLog, Traffic
 from grampus.protocol.visits import VisitRequest
 from grampus.rpc.address import address
+from grampus.server.node_port.leader_handler import LeaderRequest
 
 
 class PeerLeaderClient:
     """Implements `LeaderClient` over the connections between servers. Parts of logs and counts of
     requests are large, and use the bulk connection."""
 
-    def __init__(self, replica: RaftReplica, peers: Peers) -> None:
+    def __init__(
+        self,
+        replica: RaftReplica,
+        peers: Peers,
+        answer_here: Callable[[LeaderRequest], Awaitable[Message]],
+    ) -> None:
+        """`answer_here` gets the requests while this server is elected, but doesn't lead yet."""
         self._replica = replica
         self._peers = peers
+        self._answer_here = answer_here
 
     async def request_leader(self, message: Message, within: float) -> Message:
         leader = self._replica.leader_id
-        if not leader or leader == self._replica.id:
+        if not leader:
             raise NoQuorum("there is no leader right now: try again in a moment")
+        if leader == self._replica.id and isinstance(message, LeaderRequest):
+            return await self._answer_here(message)
         bulk = isinstance(message, ReadLog | Traffic | VisitRequest)
         return await self._peers.request(leader, message, within, bulk=bulk)
 

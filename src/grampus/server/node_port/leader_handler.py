@@ -70,6 +70,7 @@ class LeaderHandler:
     async def answer(self, message: LeaderRequest) -> Message:
         """Answers a request with the state of this server, and never forwards it. Raises NotLeader
         if this server does not lead any more, and the errors of the component that answers."""
+        await self._status.wait_out_takeover()
         if not self._status.leads():
             raise NotLeader("this server is no longer the leader: try again")
         match message:
