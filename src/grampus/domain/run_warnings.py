@@ -11,6 +11,8 @@ from msgspec import Meta
 MAX_WARNING_LENGTH = 1_500
 #: How the warning about the failed elements of a map begins, and how many of them it names.
 TOLERATED, NAMED_ELEMENTS = "as `max_failed` allows,", 5
+#: How the warning begins about output that a worker could not write, as on a full disk.
+MISSING_OUTPUT = "a part of its log is missing"
 #: How many different warnings are kept. All attempts and elements of a task share its limit.
 MAX_TASK_WARNINGS, MAX_RUN_WARNINGS = 10, 100
 #: Takes the place of the warnings beyond a limit.

@@ -14,7 +14,9 @@ from grampus.api.routes.runs import log_search
 from grampus.api.schemas.base import time_text
 from grampus.clock import SystemClock
 from grampus.domain.run import AttemptState
+from grampus.domain.run_warnings import MISSING_OUTPUT
 from grampus.errors import NotFound, ServerUnreachable
+from grampus.ledger.run_warnings.commands import AnnotateAttempt
 from grampus.ledger.runs.views import AttemptView
 from grampus.protocol import LogChunk
 from grampus.protocol.transfers import FoundLines
@@ -157,6 +159,22 @@ def test_since_covers_whatever_was_running_then(tmp_path: Path) -> None:
         assert await tasks_since(before + 7_200_000) == ["long"]
         await node.finish(long, stdout=4)
         assert await tasks_since(before + 7_200_000) == []
+
+    api_node.play_live(tmp_path, scenario)
+
+
+def test_output_that_a_worker_could_not_store_is_named(tmp_path: Path) -> None:
+    async def scenario(node, client):
+        await node.apply(api_node.shell("w", "full", "fine"))
+        await node.staff()
+        run = await node.start("w")
+        for index, warning in enumerate([f"{MISSING_OUTPUT}: the disk is full", "something else"]):
+            n = await node.begin(run, index)
+            await node.proposer.propose(AnnotateAttempt(1, node.session, n, (warning,), ""))
+            await node.finish(n)
+        (log,) = (await client.get(f"{SEARCH}?grep=x")).json()["unsearched"]
+        assert (log["task"], log["is_temporary"]) == ("full", False)
+        assert "could not store all of the output" in log["reason"]
 
     api_node.play_live(tmp_path, scenario)
 

@@ -22,6 +22,7 @@ from grampus.api.schemas.base import time_text
 from grampus.api.schemas.runs.story import LogMatch, LogSearchPage, UnsearchedLog
 from grampus.cluster.log_search import search_piece
 from grampus.domain.run import AttemptState
+from grampus.domain.run_warnings import MISSING_OUTPUT
 from grampus.errors import GrampusError, NotFound
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.run_list import RunFilter
@@ -127,12 +128,14 @@ class LogSearch:
     async def _search_log(self, run: RunView, attempt: AttemptView, at: Position) -> int | None:
         """Searches the next part of a stream. Returns where to continue, or None at its end."""
         stream, room = STREAMS[at.stream], self._limit - len(self._matches)
-        if is_empty(attempt, stream):
-            return None
         place = {
             "run": run.id, "workflow": run.workflow, "task": attempt.task, "stream": stream,
             "attempt": attempt.attempt, "started": time_text(attempt.started),
         }  # fmt: skip
+        if (at.stream, at.offset) == (0, 0) and _has_lost_output(run, attempt):
+            self._add_gap(place, Gap(f"{attempt.worker} could not store all of the output"))
+        if is_empty(attempt, stream):
+            return None
         request = ReadLog(
             attempt.session, attempt.n, run.id, attempt.task, attempt.attempt, stream, at.offset,
             MAX_PIECE_BYTES, find=self._text, max_lines=room,
@@ -176,6 +179,14 @@ class LogSearch:
     def _add_gap(self, place: dict[str, object], gap: Gap | None) -> None:
         if gap is not None:
             self._unsearched.append(UnsearchedLog.model_validate(place | gap._asdict()))
+
+
+def _has_lost_output(run: RunView, attempt: AttemptView) -> bool:
+    return any(
+        each.text.startswith(MISSING_OUTPUT)
+        for each in run.warnings
+        if (each.task, each.attempt) == (attempt.task, attempt.attempt)
+    )
 
 
 def rest_s(worked_s: float, searches: int, is_busy: bool) -> float:

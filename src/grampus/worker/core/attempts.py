@@ -18,7 +18,7 @@ from grampus.domain.cache.entries import CacheUse
 from grampus.domain.cluster.lease import MIN_LEASE_MS
 from grampus.domain.datasets.versions import Change, PartitionedChange
 from grampus.domain.run import AttemptState, Value
-from grampus.domain.run_warnings import within_limits
+from grampus.domain.run_warnings import MISSING_OUTPUT, within_limits
 from grampus.domain.secrets.url_passwords import hide_passwords
 from grampus.domain.training.outcome import (
     Cause,
@@ -237,7 +237,7 @@ class Attempts:
         if ended is not None and ended.took is not None:
             warnings += attempt.record.warnings
             if ended.cause in ("exit", "timeout") and ended.error not in error:
-                warnings += (ended.error,)  # A part of its log is missing.
+                warnings += (f"{MISSING_OUTPUT}: {ended.error}",)
         self.add_report(
             attempt.n,
             state,
