@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from grampus.domain.flow.elements import ITEM_INPUT, PARAM_INPUT
 from grampus.domain.run import Encoding
+from grampus.domain.scalars.column_types import Rows, read_types
 from grampus.domain.scalars.database_values import decode_marked
 from grampus.domain.templates.ended_task import EndedTask
 from grampus.domain.templates.references import FILES_INPUT, ITEM
@@ -109,17 +110,18 @@ def load_inputs(spec: Spec) -> dict[str, Any]:
         data = item.data if item.path is None else Path(item.path).read_bytes()
         assert data is not None
         # The user's code gets plain strings, because many libraries refuse subclasses.
-        if item.encoding == "json" and _reads_marks(spec.task):
+        if item.encoding == "json" and _is_export(spec.task):
+            value, types = decode_marked(data), read_types(data)
+            values[name] = Rows(value, types) if types else value
+        elif item.encoding == "json" and isinstance(spec.task.action, Sql | Shell):
             values[name] = decode_marked(data)
         else:
             values[name] = decode(item.encoding, data)
     return values
 
 
-def _reads_marks(task: Task) -> bool:
-    action = task.action
-    is_export = isinstance(action, Python) and action.call == EXPORT_CALL
-    return is_export or isinstance(action, Sql | Shell)
+def _is_export(task: Task) -> bool:
+    return isinstance(task.action, Python) and task.action.call == EXPORT_CALL
 
 
 def _load_pickles(spec: Spec, names: list[str]) -> dict[str, Any]:

@@ -15,7 +15,7 @@ import os
 from contextlib import suppress
 from dataclasses import dataclass
 
-from grampus import context, task, workflow
+from grampus import context, sql, task, workflow
 
 @dataclass
 class Sale:
@@ -58,6 +58,7 @@ def frame():
 @workflow
 def etl_sales():
     sales.map(["Évora"]), spy(), many(), total()
+    sql("sqlite://", "SELECT 1 AS id, 2 AS amount WHERE 0", name="nothing")
 
 @workflow
 def etl_frames():
@@ -101,6 +102,8 @@ def test_the_command_prints_or_saves_all_rows(node, run, tmp_path):
     assert printed.stdout == "shop,amount\nÉvora,-3\n=1+1,4\n", printed.stderr
     printed = cli("run", "result", run, "sales.0", "-o", "csv", "--spreadsheet")
     assert printed.stdout == '\ufeff"shop","amount"\n"Évora",-3\n"\'=1+1",4\n'
+    assert cli("run", "result", run, "nothing", "-o", "csv").stdout == "id,amount\n"
+    assert json.loads(cli("run", "result", run, "nothing").stdout) == []
     saved = cli("run", "result", run, "many", "--table", str(file), "-o", "json")
     assert json.loads(saved.stdout) == {"file": str(file), "size": file.stat().st_size}
     assert file.read_text().split() == ["n", *map(str, range(50_000))]

@@ -121,3 +121,22 @@ def test_out_params_have_the_types_of_jdbc() -> None:
     wanted = {"flag": "true", "n": "1", "at": "08:30:00", "missing": "null"}
     action = Sql(database_servers.url("mariadb"), script, out_params=dict.fromkeys(wanted, ""))
     assert sql.run(action, {"tick": {"tz": "UTC"}}, None) == wanted
+
+
+@pytest.mark.database("mariadb")
+def test_a_result_without_rows_has_its_columns() -> None:
+    statement = (
+        "SELECT 1 AS n, 1.5 AS money, 1e0 AS size, now() AS at, 'a' AS text,"
+        " current_date AS day LIMIT 0"
+    )
+    action = Sql(database_servers.url("mariadb"), statement)
+    rows = sql.run(action, {"run": {"id": "r1"}}, None, own_process=True)
+    assert rows == []
+    assert rows.types == {
+        "n": "integer",
+        "money": "decimal",
+        "size": "float",
+        "at": "timestamp",
+        "text": "text",
+        "day": "date",
+    }

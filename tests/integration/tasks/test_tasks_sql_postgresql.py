@@ -181,3 +181,22 @@ def test_without_a_transaction_a_failure_undoes_nothing(postgresql: Ask) -> None
     with pytest.raises(TaskFailure, match="missing"):
         sql.run(Sql(database_servers.url("postgresql"), script, transaction=False), {}, None)
     assert postgresql("SELECT n FROM kept") == [{"n": 1}]
+
+
+@pytest.mark.database("postgresql")
+def test_a_result_without_rows_has_its_columns() -> None:
+    statement = (
+        "SELECT 1 AS n, 1.5 AS money, 'a'::bytea AS data, now() AS at, 'a' AS text,"
+        " current_date AS day LIMIT 0"
+    )
+    action = Sql(database_servers.url("postgresql"), statement)
+    rows = sql.run(action, {"run": {"id": "r1"}}, None, own_process=True)
+    assert rows == []
+    assert rows.types == {
+        "n": "integer",
+        "money": "decimal",
+        "data": "bytes",
+        "at": "instant",
+        "text": "text",
+        "day": "date",
+    }

@@ -3,6 +3,7 @@
 import csv
 import datetime
 import io
+import json
 import sys
 from dataclasses import dataclass
 from decimal import Decimal
@@ -11,11 +12,14 @@ from typing import NamedTuple
 
 import pytest
 
+from grampus.domain.scalars.column_types import Rows, read_types
 from grampus.domain.scalars.database_values import decode_marked, encode_marked
 from grampus.domain.values.export import FILE
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.sql.column_types import find_types
 from grampus.tasks.sql.rows import as_objects
 from grampus.tasks.tables import export as exporting
+from grampus.tasks.values.encoding import encode
 
 pytestmark = pytest.mark.serving
 pd, pl, pa = map(pytest.importorskip, ("pandas", "polars", "pyarrow"))
@@ -300,3 +304,50 @@ def test_the_rows_of_a_database_get_their_types_back():
     stored = decode_marked(encode_marked(rows))
     assert parquet(stored) == columns
     assert cells(stored)[1][:4] == ["9.50", "00ff", "1.5", "9.50"]
+
+
+def stored(rows, columns, dialect="duckdb"):
+    """Returns what an export gets for a query. `columns` has the driver's type for each name."""
+    types = find_types(list(columns), rows, list(columns.items()), dialect)
+    objects = as_objects(list(columns), rows, dialect)
+    _, data = encode(Rows(objects, types))
+    assert json.loads(data) == objects
+    return Rows(decode_marked(data), read_types(data))
+
+
+def test_dates_and_times_of_a_query_keep_their_types():
+    noon = datetime.datetime(2026, 1, 2, 12, 0, 0, 5)
+    columns = {
+        "day": [noon.date(), None],
+        "at": [None, noon],
+        "instant": [noon.replace(tzinfo=datetime.timezone(datetime.timedelta(hours=2))), None],
+        "clock": [noon.time(), datetime.time()],
+        "text": ["2026-01-02", "2026-01-03"],
+        "money": [Decimal("9.50"), None],
+        "endless": [noon.date(), "infinity"],
+        "zoned": [datetime.time(12, tzinfo=datetime.UTC), None],
+    }
+    rows = stored(list(zip(*columns.values(), strict=True)), dict.fromkeys(columns))
+    as_text = {"endless": ["2026-01-02", "infinity"], "zoned": ["12:00:00+00:00", None]}
+    assert parquet(rows) == columns | as_text
+
+
+@pytest.mark.parametrize("rows", [[], [(None,) * 11]], ids=["no rows", "only nulls"])
+def test_columns_without_values_keep_their_names_and_types(rows):
+    from pyarrow.parquet import read_schema
+
+    kinds = {
+        "VARCHAR": "string", "BOOLEAN": "bool", "INTEGER": "int64", "DOUBLE": "double",
+        "BLOB": "binary", "DECIMAL(9,2)": "decimal128(38, 9)", "DATE": "date32[day]",
+        "TIME": "time64[us]", "TIMESTAMP": "timestamp[us]", "UUID": "string",
+        "TIMESTAMP WITH TIME ZONE": "timestamp[us, tz=UTC]",
+    }  # fmt: skip
+    columns = {f"é {kind}": kind for kind in kinds}
+    assert cells(stored(rows, columns))[0] == list(columns)
+    exporting.export(stored(rows, columns), "parquet")
+    assert [str(each) for each in read_schema(FILE).types] == list(kinds.values())
+
+
+@pytest.mark.parametrize("data", [b"[]", b"[1 ]", b"[1\t \t  ]", b'"a"', b'[{"a":1}] ', b"[\t\t]"])
+def test_other_white_space_names_no_types(data):
+    assert read_types(data) == {}

@@ -17,6 +17,7 @@ from typing import Any
 import sqlalchemy
 from sqlalchemy import exc
 
+from grampus.domain.scalars.column_types import Rows
 from grampus.domain.templates.references import ITEM
 from grampus.domain.templates.template import evaluate, render
 from grampus.domain.workflow import MAX_SQL_ROWS, Sql
@@ -27,6 +28,7 @@ from grampus.tasks.reports.run_warnings import warn
 from grampus.tasks.sql.binary_columns import check_binary_columns
 from grampus.tasks.sql.binding import Bound
 from grampus.tasks.sql.cancel import cancelled_by_term
+from grampus.tasks.sql.column_types import find_types
 from grampus.tasks.sql.engine import count_further_results, engine_for
 from grampus.tasks.sql.file_location import refuse_lost_writes
 from grampus.tasks.sql.file_templates import find_template
@@ -83,6 +85,9 @@ def run(
         raise TaskFailure(text, names_of(error)) from error
     finally:
         engine.dispose()
+    if isinstance(rows, Rows):
+        # Only a stored result can be exported.
+        return rows if own_process and rows.types else list(rows)
     return rows or []
 
 
@@ -158,7 +163,7 @@ def _as_objects(
     if dialect == "postgresql":
         mark_json_columns(objects, result.cursor.description or ())
         warn_of_json_nulls(objects, result.cursor)
-    return objects
+    return Rows(objects, find_types(columns, rows, result.cursor.description, dialect))
 
 
 def _text(action: Sql, scope: Mapping[str, Any], bundle: str | None, dialect: str) -> str:

@@ -12,8 +12,10 @@ from functools import cached_property
 from itertools import chain, compress
 from typing import Any, BinaryIO
 
+from grampus.domain.scalars.column_types import Rows
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.tables.cells import Csv, fields_of
+from grampus.tasks.tables.database_rows import empty_column
 
 
 class Table:
@@ -39,6 +41,8 @@ def as_table(value: Any) -> Table:
         return _Polars(value)
     if _is(value, "pyarrow", "Table", "RecordBatch"):
         return _Arrow(value)
+    if isinstance(value, Rows):
+        return _QueryRows(value)
     if type(value) in (list, tuple):
         return _Rows(value)
     raise TaskFailure(
@@ -116,6 +120,22 @@ class _Rows(Table):
     def to_arrow(self) -> Any:
         columns = ([_as_dict(row.get(key)) for row in self._rows] for key in self._keys)
         return _arrow_table(self.names, columns)
+
+
+class _QueryRows(_Rows):
+    """The result of a `sql` task, which knows its columns even without values."""
+
+    def __init__(self, rows: Rows) -> None:
+        super().__init__(rows)
+        self._types = rows.types
+        self.names = self._keys = self._keys or list(rows.types)
+
+    def to_arrow(self) -> Any:
+        table = super().to_arrow()
+        for at, name in enumerate(self.names):
+            if name in self._types and table[name].null_count == self.length:
+                table = table.set_column(at, name, empty_column(self._types[name], self.length))
+        return table
 
 
 def _as_dict(cell: Any) -> Any:

@@ -14,6 +14,7 @@ import pickle
 from typing import Any
 
 from grampus.domain.run import Encoding
+from grampus.domain.scalars.column_types import Rows, add_types
 from grampus.domain.scalars.database_values import encode_marked, has_types
 from grampus.domain.values.trailer import OUTLINE, Trailer, read_trailer, section
 from grampus.tasks.failure import TaskFailure, class_names, one_line
@@ -70,6 +71,8 @@ def encode_plain(value: Any) -> tuple[Encoding, bytes] | None:
         return "json", b"null"
     if type(value) is ExecutedNotebook:
         return "notebook", value.content
+    if type(value) is Rows and (plain := encode_plain(list(value))):
+        return "json", add_types(plain[1], value.types)
     if is_json(value):
         return "json", _TO_JSON(value).encode()
     return ("json", encode_marked(value)) if has_types(value) else None
