@@ -63,8 +63,11 @@ def test_a_cache_hit_ends_only_its_own_attempt_and_only_before_the_launch(n, sta
     ("end", "warnings"),
     [
         ({}, ("old image",)),
-        ({"error": "log is cut"}, ("old image", "log is cut")),
-        ({"cause": "timeout", "error": "log is cut"}, ("old image", "log is cut")),
+        ({"error": "log is cut"}, ("old image", "a part of its log is missing: log is cut")),
+        (
+            {"cause": "timeout", "error": "log is cut"},
+            ("old image", "a part of its log is missing: log is cut"),
+        ),
         ({"cause": "end", "error": "log is cut"}, ("old image",)),
         ({"cause": "unable", "took": None}, ()),
     ],
