@@ -16,6 +16,7 @@ from functools import cache
 
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
 _MFD_CLOEXEC = 1
+_SYNC_FILE_RANGE_WRITE = 2
 _PR_SET_PDEATHSIG, _PR_SET_NO_NEW_PRIVS = 1, 38
 _OPENAT2, _RESOLVE_NO_MAGICLINKS, _RESOLVE_BENEATH = 437, 0x02, 0x08
 _RESOLVE_NO_SYMLINKS, _AT_FDCWD = 0x04, -100
@@ -60,6 +61,13 @@ def memfd_create(name: str) -> int:
     if hasattr(os, "memfd_create"):
         return os.memfd_create(name)
     return _call(_libc().memfd_create, name.encode(), _MFD_CLOEXEC)
+
+
+def start_writeback(fd: int) -> None:
+    """Asks Linux to begin writing a file to the disk. It doesn't wait, and promises nothing."""
+    if hasattr(_libc(), "sync_file_range"):
+        whole = ctypes.c_int64(0)
+        _libc().sync_file_range(fd, whole, whole, _SYNC_FILE_RANGE_WRITE)
 
 
 def system_call(number: int, *arguments: int | bytes | ctypes.c_size_t | None) -> int:

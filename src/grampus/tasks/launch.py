@@ -227,6 +227,14 @@ def plan(spec: bytes) -> Plan:
     )
 
 
+class _Given(Struct, frozen=True):
+    """The fields of `Spec` that the worker chooses."""
+
+    scratch: str
+    source: str
+    columns: tuple[str, ...] | None
+
+
 def prepare(
     invocation: InvocationFields,
     settings: LaunchSettings,
@@ -237,6 +245,7 @@ def prepare(
     secret_files: Mapping[str, str] | None = None,
     scratch: str = "",
     as_shown: Callable[[str], str] | None = None,
+    columns: tuple[str, ...] | None = None,
 ) -> Process:
     """Returns the process to start for an attempt.
 
@@ -245,13 +254,14 @@ def prepare(
     `folder`: the working folder of this attempt alone: a copy of the bundle, or empty without one.
     `environment`: that of the packages that the task requires; None if the worker's own has them.
     `secret_files`: paths of the files that the process finds for `Plan.secret_files`.
-    `scratch`: see `Spec.scratch`.
+    `scratch`, `columns`: see `Spec`.
     `as_shown`: translates paths, if the process sees `folder` at another one.
     Raises TaskFailure or TemplateError when the declaration or its values are wrong, and OSError.
     """
     imports = None if bundle is None else (as_shown or str)(folder)
+    given = _Given(scratch, bundle or "", columns)
     process = _prepare(
-        invocation, settings, imports, blob_path, folder, environment, secret_files, scratch, bundle
+        invocation, settings, imports, blob_path, folder, environment, secret_files, given
     )
     if as_shown is None:
         return process
@@ -267,8 +277,7 @@ def _prepare(
     folder: str,
     environment: PythonEnvironment | None,
     secret_files: Mapping[str, str] | None,
-    scratch: str,
-    source: str | None,
+    given: _Given,
 ) -> Process:
     if invocation.refusal:
         raise TaskFailure(invocation.refusal)
@@ -295,7 +304,7 @@ def _prepare(
             env |= (rendered := _render_early(invocation, task_plan))
             unrendered = tuple(name for name in task_plan.templated_env if name not in rendered)
         process = _with_runner(
-            invocation, task_plan, import_folder, blob_path, env, cwd, environment, scratch, source
+            invocation, task_plan, import_folder, blob_path, env, cwd, environment, given
         )
         return msgspec.structs.replace(process, unrendered=unrendered)
     if scope is not None:
@@ -330,7 +339,7 @@ def _prepare(
     # The runner refuses these values, or warns about them.
     if argv is None or (scope is not None and check_values(action.command, scope)):
         return _with_runner(
-            invocation, task_plan, import_folder, blob_path, env, cwd, environment, scratch, source
+            invocation, task_plan, import_folder, blob_path, env, cwd, environment, given
         )
     return Process(argv, env, cwd, None)
 
@@ -431,8 +440,7 @@ def _with_runner(
     env: dict[str, str],
     cwd: str,
     environment: PythonEnvironment | None,
-    scratch: str,
-    source: str | None,
+    given: _Given,
 ) -> Process:
     """Returns the process of an attempt that needs `runner`."""
     is_notebook = isinstance(task_plan.task.action, Notebook)
@@ -460,8 +468,9 @@ def _with_runner(
         files_are_read=invocation.files_are_read,
         result_is_read=invocation.result_is_read,
         later_uses=invocation.later_uses,
-        scratch=scratch,
-        source=source or "",
+        scratch=given.scratch,
+        source=given.source,
+        columns=given.columns,
         blobs=os.path.dirname(os.path.dirname(blob_path("0" * 64))) if has_pickles else "",
         # A shared process has the folder of its first attempt, and gets that from its shim.
         bundle=None if task_plan.is_shared else bundle,

@@ -82,6 +82,8 @@ class Spec(Struct, frozen=True, kw_only=True):
     blobs: str = ""
     #: The unpacked bundle of which `bundle` is a copy.
     source: str = ""
+    #: The blobs that a draft of its result may name (`domain.values.drafts`). None: write no draft.
+    columns: tuple[str, ...] | None = None
 
 
 encode_spec = msgspec.json.Encoder().encode

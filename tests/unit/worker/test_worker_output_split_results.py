@@ -2,23 +2,38 @@
 
 import asyncio
 import errno
+import io
 import mmap
+import os
 import pickle
 import random
+import shutil
+from itertools import chain, pairwise
+from pathlib import Path
 from types import SimpleNamespace
 
+import numpy as np
 import pytest
+from msgspec.structs import replace
 
 from grampus.api.routes.runs.pickled_results import complete_bytes
 from grampus.domain.values import columns, layout
+from grampus.domain.values.drafts import Draft, Hole, encode_ending, read_draft
 from grampus.domain.values.hash_lists import unpack_hashes
 from grampus.domain.values.references import REFERRING
 from grampus.domain.values.trailer import Description, encode_trailer, read_trailer
+from grampus.domain.workflow import Python, Task
 from grampus.errors import NotFound
+from grampus.ids import content_hash
 from grampus.protocol import BlobPiece
 from grampus.storage import blob_checks
 from grampus.storage.blob_store import LocalBlobStore
+from grampus.system.team_files import team_key
 from grampus.tasks.masking.masks import Masks
+from grampus.tasks.results import draft_writer
+from grampus.tasks.results.draft_writer import write_draft
+from grampus.tasks.results.result_writer import write_result
+from grampus.tasks.spec import Spec
 from grampus.tasks.values.reading import ResultReader
 from grampus.worker.output.logs import AttemptLogs
 from grampus.worker.output.masked_results import MaskedResults
@@ -34,6 +49,10 @@ from tests.support.waiting import PATIENCE
 
 COLUMN, CHUNK = 20_000, 16 * mmap.PAGESIZE
 SECRET = "correct-horse-battery"
+SPEC = Spec(
+    run="run", workflow="w", version=1, task=Task("a", Python("m:f")), attempt=1, fencing_token=1,
+    params={}, tick=0, tz="UTC", bundle=None, inputs={},
+)  # fmt: skip
 
 
 def noise(seed, size=COLUMN):
@@ -60,7 +79,9 @@ class Worker:
         self.blobs.space = lambda: (1 << 40, 0)
         results = Results(self.attempts, logs, self.blobs)
         masked = MaskedResults(self.attempts, logs, results)
-        self.reader = output_reader.OutputReader(results, masked, self, AttemptTracking(folder))
+        tracking = AttemptTracking(folder)
+        self.scratch = Path(tracking.scratch_folder("run/a.1"))
+        self.reader = output_reader.OutputReader(results, masked, self, tracking)
         self.uploaded, self.moves = [], int
 
     async def upload(self, hash, is_column):
@@ -68,12 +89,34 @@ class Worker:
             raise NotFound(hash)
         self.uploaded.append(hash)
 
-    def finish(self, data, after=None, secret="", splits=True):
+    def write(self, data, path, spec):
+        """Writes the bytes of a result as its task would, buffer by buffer."""
+        split = columns.plan_split(io.BytesIO(data))
+        if split is None or spec.columns is None:
+            path.write_bytes(data)
+            return
+        cuts = sorted(
+            {0, layout.HEAD_BYTES, len(data), *chain(*((a, a + n) for a, n in split.buffers))}
+        )
+        held = {start: memoryview(data[start:end]) for start, end in pairwise(cuts)}
+        with open(path, "w+b") as file:
+            for position, part in write_draft(file, len(data), held, spec).items():
+                file.seek(position)
+                file.write(part)
+
+    def finish(self, data, after=None, secret="", splits=True, drafts=True, meddle=None):
+        """`data` may be a function that writes the result. `meddle` is called when that is done."""
         staged = StagedAttempt(1, SimpleNamespace(splits_columns=splits), "run/a.1", shell=False)
-        staged.blobs.update(unpack_hashes(after.columns) if after else ())
+        staged.columns = unpack_hashes(after.columns) if after else ()
+        spec = replace(SPEC, scratch=str(self.scratch), blobs=str(self.folder))
+        spec = replace(spec, columns=staged.columns if splits and drafts else None)
         path = self.attempts / f"{raw_stem(staged.stem) if secret else staged.stem}.output"
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(data)
+        path.unlink(missing_ok=True)
+        data(path, spec) if callable(data) else self.write(data, path, spec)
+        self.written = sum(each.stat().st_size for each in self.scratch.glob("column.*"))
+        if meddle:
+            meddle(staged, path)
         if secret:
             self.reader.mask(staged, {"secrets.s": secret})
 
@@ -85,6 +128,7 @@ class Worker:
 
         found = asyncio.run(read())
         assert found.broken or not path.exists()
+        shutil.rmtree(self.scratch, ignore_errors=True)
         return found
 
     def load(self, read):
@@ -116,6 +160,7 @@ def worker(tmp_path, monkeypatch):
         "CHUNK_BYTES": CHUNK,
     }.items():
         monkeypatch.setattr(columns, name, value)
+    monkeypatch.setattr(draft_writer, "free_and_reserve", lambda _: (1 << 40, 0))
     return Worker(tmp_path)
 
 
@@ -137,7 +182,7 @@ def test_any_chain_of_changes_reads_and_downloads_as_it_was_written(worker, monk
             assert bytes(loaded) == written
             loaded[:] = bytes(len(loaded))  # Neither an equal column nor the store may change.
         assert (worker.download(read), read.output.size) == (data, len(data))
-    assert worker.finish(data).output == read.output
+    assert worker.finish(data).output == worker.finish(data, drafts=False).output == read.output
 
 
 BATCHES = [noise(n, 3_000) for n in range(200)]
@@ -157,7 +202,7 @@ def test_only_what_has_changed_is_stored(worker, before, after):
     first, size = worker.finish(result_file(before)), worker.stored()
     files = {path: path.stat().st_ino for path in worker.folder.glob("??/*")}
     worker.finish(result_file(after), first)
-    assert worker.stored() - size < size / 4
+    assert worker.written <= worker.stored() - size < size / 4
     assert files == {path: path.stat().st_ino for path in files}
 
 
@@ -171,9 +216,8 @@ def test_a_damaged_input_is_not_taken_for_its_hash(worker):
     column = unpack_hashes(first.columns)[1]
     worker.blobs.path(column).write_bytes(damaged)
     worker.blobs.distrust(column)
-    second = worker.finish(result_file([damaged]), first)
-    assert column not in unpack_hashes(second.columns)
-    assert worker.load(second) == [damaged]
+    assert "an input, which was damaged" in worker.finish(result_file([damaged]), first).error
+    assert worker.load(worker.finish(result_file([A]), first)) == [A]
 
 
 def test_a_column_that_vanishes_during_a_long_upload_is_stored_again(worker, monkeypatch):
@@ -247,7 +291,7 @@ def test_a_result_is_linked_if_it_may_not_be_copied(worker, reason):
         worker.blobs.spare_bytes = lambda: next(rooms, COLUMN - 1)
     if reason == "the disk fills up":
         worker.blobs.begin = fail
-    read = worker.finish(result_file([A, B]), splits=reason != "not asked")
+    read = worker.finish(result_file([A, B]), splits=reason != "not asked", drafts=False)
     assert (worker.load(read), read.columns) == ([A, B], b"")
 
 
@@ -256,6 +300,150 @@ def test_a_task_cannot_name_a_column(worker):
     index = b"\0grampus pickle\n" + worker.blobs.path(first.output.blob).read_bytes()
     for data in (index, result_file([B], needs=unpack_hashes(first.columns))):
         assert "only grampus may write" in worker.finish(data, first).error
+
+
+def change_in_place(draw, arrays):
+    if (array := draw.choice(arrays)).flags.writeable:
+        array[draw.randrange(len(array))] += 1
+
+
+def read_only(array):
+    view = array.view()
+    view.flags.writeable = False
+    return view
+
+
+def fresh(draw):
+    size = draw.choice([9, 9_000, 20_000])
+    return np.random.default_rng(draw.getrandbits(32)).integers(0, 1 << 60, size)
+
+
+STEPS = (
+    change_in_place,
+    lambda draw, arrays: arrays.append(fresh(draw)),
+    lambda draw, arrays: arrays.append(draw.choice(arrays)),
+    lambda draw, arrays: arrays.append(draw.choice(arrays)[:]),
+    lambda draw, arrays: arrays.append(draw.choice(arrays)[::-1]),
+    lambda draw, arrays: arrays.append(read_only(draw.choice(arrays))),
+    lambda draw, arrays: arrays.append(np.frombuffer(draw.choice(arrays).tobytes(), "int64")),
+    lambda draw, arrays: draw.shuffle(arrays),
+)
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_steps_that_write_drafts_store_what_whole_results_would_have(worker, tmp_path, seed):
+    """All steps run in this process, and go on changing their arrays after they have ended."""
+    draw, plain, read = random.Random(seed), Worker(tmp_path / "plain"), None
+    arrays = [np.arange(135_000)]
+
+    def write(path, spec):
+        write_result(str(path), arrays, spec, str(tmp_path))
+
+    def spoil(*_):
+        for each in arrays:
+            if each.flags.writeable:
+                each[:] = -1
+
+    for _ in range(5):
+        for step in draw.choices(STEPS, k=3):
+            step(draw, arrays)
+        expected, whole = [each.copy() for each in arrays], plain.finish(write, splits=False)
+        read = worker.finish(write, read, meddle=spoil)
+        assert read.columns
+        assert worker.download(read) == plain.blobs.path(whole.output.blob).read_bytes()
+        arrays = worker.load(read)
+        assert all(np.array_equal(*pair) for pair in zip(arrays, expected, strict=True))
+    for hash, _ in worker.blobs.hashes():
+        assert content_hash(worker.blobs.path(hash).read_bytes()) == hash
+
+
+@pytest.mark.parametrize("team", ["", "sales"])
+def test_a_new_column_is_linked_unless_a_team_could_still_change_it(worker, tmp_path, team):
+    if team:
+        worker = Worker(tmp_path / "teams" / team_key(team) / "own")
+    files = []
+
+    def keep_open(*_):
+        files.extend(os.open(path, os.O_RDONLY) for path in worker.scratch.glob("column.*"))
+
+    read = worker.finish(result_file([A, B]), meddle=keep_open)
+    written = {os.fstat(fd).st_ino for fd in files}
+    stored = {worker.blobs.path(hash).stat().st_ino for hash in unpack_hashes(read.columns)}
+    list(map(os.close, files))
+    assert (len(written), len(written & stored)) == (2, 0 if team else 2)
+    assert worker.load(read) == [A, B]
+    # Deleting the task's name for a file doesn't make the next reader hash it again.
+    assert all(worker.blobs.is_checked(hash, 0) for hash in unpack_hashes(read.columns))
+
+
+def with_holes(change):
+    def meddle(staged, path):
+        with open(path, "r+b") as file:
+            size, holes = read_draft(file)
+            file.truncate(file.seek(size))
+            file.write(encode_ending(Draft(size, change(holes))))
+
+    return meddle
+
+
+@pytest.mark.parametrize("secret", ["", SECRET])
+def test_a_draft_names_only_columns_of_its_own_inputs(worker, secret):
+    foreign, first = worker.blobs.put(C), worker.finish(result_file([A]))
+    name_it = with_holes(lambda holes: [Hole(holes[0].span, foreign)])
+    read = worker.finish(result_file([A]), first, secret, meddle=name_it)
+    assert (read.output, "only grampus may write" in read.error) == (None, True)
+
+
+@pytest.mark.parametrize("secret", ["", SECRET])
+@pytest.mark.parametrize(
+    "fault", ["missing", "short", "long", "link", "pipe", "overlap", "no list", "cut", "input"]
+)
+def test_a_broken_draft_fails_its_attempt(worker, tmp_path, fault, secret):
+    def meddle(staged, path):
+        [column] = worker.scratch.glob("column.*")
+        if fault in ("missing", "link", "pipe"):
+            column.rename(tmp_path / "aside")
+        {
+            "missing": bool,
+            "short": lambda: column.write_bytes(B[1:]),
+            "long": lambda: column.write_bytes(B + b"!"),
+            "link": lambda: column.symlink_to(tmp_path / "aside"),
+            "pipe": lambda: os.mkfifo(column),
+            "overlap": lambda: with_holes(lambda holes: holes * 2)(staged, path),
+            "no list": lambda: with_holes(lambda _: 7)(staged, path),
+            "cut": lambda: os.truncate(path, path.stat().st_size - 3),
+            "input": worker.blobs.path(staged.columns[1]).unlink,
+        }[fault]()
+
+    first = worker.finish(result_file([A]))
+    read = worker.finish(result_file([A, B]), first, secret, meddle=meddle)
+    assert (read.output, read.broken) == (None, True)
+    assert "header" not in read.error
+
+
+@pytest.mark.parametrize("change", ["restart", "other columns", "no columns"])
+def test_a_draft_is_stored_by_the_next_worker_of_any_release(worker, monkeypatch, change):
+    def meddle(staged, path):
+        staged.invocation = None
+        if change == "other columns":
+            monkeypatch.setattr(columns, "CHUNK_BYTES", 2 * CHUNK)
+        if change == "no columns":
+            monkeypatch.setattr(columns, "MIN_RESULT_BYTES", 1 << 30)
+
+    first = worker.finish(result_file([BLOCK]))
+    read = worker.finish(result_file([BLOCK, A]), first, meddle=meddle)
+    assert (worker.load(read), bool(read.columns)) == ([BLOCK, A], change != "no columns")
+
+
+@pytest.mark.parametrize("reason", ["little room", "no scratch folder"])
+def test_a_task_writes_its_whole_result_if_it_cannot_write_a_draft(worker, monkeypatch, reason):
+    if reason == "little room":
+        monkeypatch.setattr(draft_writer, "free_and_reserve", lambda _: (5 * COLUMN, 2 * COLUMN))
+    else:
+        worker.scratch.parent.touch()
+    data, seen = result_file([A, B]), []
+    read = worker.finish(data, meddle=lambda _, path: seen.append(path.read_bytes()))
+    assert (seen, worker.load(read)) == ([data], [A, B])
 
 
 def test_the_index_describes_the_result(worker):

@@ -5,8 +5,8 @@ A shell task writes `key=value` lines or one JSON object. The runner writes one 
 body: `\\0grampus json`, `pickle` or `notebook`, or `\\0grampus error` with the reason of a failure.
 What the task itself wrote before it failed follows the line with the reason. A failed notebook task
 has `\\0grampus failed`, one line with the reason, and the executed notebook. A large pickle has no
-header (`tasks.results.result_writer`). While a result is being encoded, the file has only the
-beginning of a header. The worker decodes only the output of shell tasks, and unpickles nothing.
+header, unless it is a draft (`result_writer`). While a result is being encoded, the file has only
+the beginning of a header. The worker decodes only the output of shell tasks, and unpickles nothing.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Writes the result of an attempt to `$GRAMPUS_OUTPUT`, without a copy of it in memory.
 
 A large pickle has the format of `domain.values.layout` and no header, so that the worker can link
-the file into its store.
+the file into its store. If the worker allows it, the file is a draft (`draft_writer`).
 """
 
 from __future__ import annotations
@@ -90,6 +90,8 @@ class _Output:
         self.size = self.needed = layout.HEAD_BYTES
         #: A text to look for in the pickle, and whether it was there.
         self._sought, self.has_found = sought, False
+        #: The parts that aren't written yet, by their positions in the file.
+        self._held: dict[int, memoryview] = {}
 
     def write(self, data: Any) -> None:
         """Adds a part of the inner pickle."""
@@ -110,17 +112,36 @@ class _Output:
     def append(self, data: bytes | memoryview) -> None:
         for start in range(0, len(data), _PIECE_BYTES):
             self.expect(len(data) - start)
-            if self.file is None:
-                self.file = open(os.open(self.path, os.O_WRONLY | os.O_CREAT, 0o600), "wb")
-                self.file.write(layout.head(0) + self.small)
-            self.size += self.file.write(data[start : start + _PIECE_BYTES])
+            self.size += self._at(self.size).write(data[start : start + _PIECE_BYTES])
 
-    def finish(self, inner_size: int) -> None:
-        assert self.file is not None
-        with self.file:
-            self.file.truncate()
-            self.file.seek(0)
-            self.file.write(layout.head(inner_size))
+    def hold(self, data: bytes | memoryview) -> None:
+        """Like `append`, for what is in memory anyway. `finish` decides where it goes."""
+        if data:
+            self._held[self.size] = memoryview(data)
+            self.size += len(data)
+
+    def finish(self, inner_size: int, spec: Spec) -> None:
+        check_size(self.size)
+        # The head comes last, so that an incomplete file is never taken for a result.
+        parts = self._held | {0: memoryview(layout.head(inner_size))}
+        with self._at(0) as file:
+            file.truncate(self.size)
+            if spec.columns is not None and self.size >= MIN_MAPPED_BYTES:
+                from grampus.tasks.results.draft_writer import write_draft
+
+                parts = write_draft(file, self.size, parts, spec)
+            for position, part in parts.items():
+                for start in range(0, len(part), _PIECE_BYTES):
+                    if self.size > MIN_MAPPED_BYTES:
+                        require_room(os.path.dirname(self.path), len(part) - start)
+                    self._at(position + start).write(part[start : start + _PIECE_BYTES])
+
+    def _at(self, position: int) -> BinaryIO:
+        if self.file is None:
+            self.file = open(self.path, "w+b", opener=_open_without_truncating)
+            self.file.write(layout.head(0) + self.small)
+        self.file.seek(position)
+        return self.file
 
     def discard(self) -> None:
         if self.file is not None:
@@ -130,6 +151,11 @@ class _Output:
             mark_returned(self.path)
 
 
+def _open_without_truncating(path: str, flags: int) -> int:
+    """After a truncation, ext4 would wait for the disk at `close`."""
+    return os.open(path, flags & ~os.O_TRUNC, 0o600)
+
+
 def _write_patiently(
     path: str, result: Any, files: CarriedFiles, spec: Spec, sought: bytes
 ) -> bool:
@@ -137,7 +163,7 @@ def _write_patiently(
     for _ in range(_MAX_TRIES):
         output = _Output(path, sought)
         try:
-            _write_pickle(output, result, files, spec.outlined)
+            _write_pickle(output, result, files, spec)
             return output.has_found
         except Exception as error:
             output.discard()
@@ -149,11 +175,11 @@ def _write_patiently(
     raise TaskFailure("the disk, or the quota on it, has no room for its result")
 
 
-def _write_pickle(output: _Output, result: Any, files: CarriedFiles, outlined: bool) -> None:
-    pickler = ResultPickler(output, files, outlined, is_stored=True)
+def _write_pickle(output: _Output, result: Any, files: CarriedFiles, spec: Spec) -> None:
+    pickler = ResultPickler(output, files, spec.outlined, is_stored=True)
     outline, masks = None, _masks()
     pickler.dump(result)
-    if outlined:
+    if spec.outlined:
         from grampus.tasks.values.outline import outline_of
 
         outline = outline_of(result, pickler)
@@ -181,14 +207,15 @@ def _write_pickle(output: _Output, result: Any, files: CarriedFiles, outlined: b
         for each in pickler.buffers
     ]
     output.expect(sum(size for size, _ in buffers))
-    output.append(layout.BUFFERS)
-    for size, pieces in buffers:
-        output.append(layout.buffer_head(output.size, size))
+    output.hold(layout.BUFFERS)
+    for buffer, (size, pieces) in zip(pickler.buffers, buffers, strict=True):
+        output.hold(layout.buffer_head(output.size, size))
+        add = output.append if buffer is files.placeholder else output.hold
         for piece in pieces:
-            output.append(piece)
+            add(piece)
     # The padding makes it a blob, to which the elements of a `map` can refer.
-    output.append(layout.END.ljust(INLINE_LIMIT - output.size, b"\0") + trailer)
-    output.finish(inner_size)
+    output.hold(layout.END.ljust(INLINE_LIMIT - output.size, b"\0") + trailer)
+    output.finish(inner_size, spec)
 
 
 def _temporary_paths(paths: Iterable[Path]) -> tuple[str, ...]:

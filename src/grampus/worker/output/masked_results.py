@@ -115,7 +115,8 @@ class MaskedResults:
             )
             if splitter is not None and splitter.columns:
                 self._note_searched(masks, splitter.columns)
-            if not read.broken:
+            # Masking a draft would spoil it, and its errors quote no output.
+            if not read.broken or (splitter is not None and splitter.is_draft):
                 return read
         # The reason of the failure quotes the output, maybe only a part of a value.
         if ended.small is not None:
@@ -182,8 +183,8 @@ class MaskedResults:
         path = f"{self._attempts}/{raw_stem(stem)}.output"
         try:
             pieces = list[bytes]() if ended.small is None else [ended.small]
-            if splitter is not None and (searched := self._searched.get(masks)):
-                stretches = splitter.unsearched(searched, masks.plain_reach)
+            if splitter is not None:
+                stretches = splitter.unsearched(self._searched.get(masks, set()), masks.plain_reach)
                 found = next(filter(None, map(masks.find_secret, stretches)), None)
             else:
                 found = masks.find_secret(pieces or pieces_of(path))

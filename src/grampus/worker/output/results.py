@@ -9,7 +9,7 @@ from __future__ import annotations
 import io
 import os
 import signal
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import BinaryIO
 
@@ -72,9 +72,8 @@ class Results:
         except OSError:
             return True  # `read` reports the error.
 
-    def splitter(self, stem: str, inputs: Iterable[str]) -> ResultSplitter:
-        """`inputs` are the blobs that the attempt was given."""
-        return ResultSplitter(self._path(stem), self._blobs, inputs)
+    def splitter(self, stem: str, inputs: Collection[str], scratch: str) -> ResultSplitter:
+        return ResultSplitter(self._path(stem), self._blobs, inputs, scratch)
 
     def read(
         self,
@@ -89,7 +88,7 @@ class Results:
         the output file, False for the runner. With `may_repeat`, raises OSError if the disk has no
         room for a blob; without it, the attempt has failed then."""
         try:
-            found = self._find(stem, ended, shell) if ended.output else None
+            found = self._find(stem, ended, shell, splitter) if ended.output else None
             if ended.exit != 0:
                 return self._failed(stem, ended, found)
             if isinstance(found, ReportedError):
@@ -131,6 +130,11 @@ class Results:
         """Deletes an output file that has become the blob `hash`, once it has been reported."""
         self._blobs.remove_source(self._path(stem), hash)
 
+    def remove_columns(self, linked: dict[str, str]) -> None:
+        """The same for `ResultSplitter.linked`."""
+        for path, hash in linked.items():
+            self._blobs.remove_source(path, hash)
+
     def detach_file(self, stem: str) -> int:
         """Deletes an output file, and returns a descriptor that still holds its content."""
         with open(self._path(stem), "rb") as file:
@@ -140,7 +144,12 @@ class Results:
     def _path(self, stem: str) -> str:
         return f"{self._attempts}/{stem}.output"
 
-    def _find(self, stem: str, ended: Ended, shell: bool) -> TaskOutput | ReportedError | None:
+    def _find(
+        self, stem: str, ended: Ended, shell: bool, splitter: ResultSplitter | None
+    ) -> TaskOutput | ReportedError | None:
+        if splitter is not None and splitter.is_draft:
+            with splitter.open() as result:
+                return read_output(result.as_file(), shell)
         with self._open(stem, ended) as file:
             return read_output(file, shell)
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import os
 import zipfile
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -27,6 +27,7 @@ from grampus.domain.training.job_files import JOB_TASK, max_kept
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
 from grampus.domain.training.outcome import Summary
 from grampus.domain.training.unlisted_files import UNLISTED
+from grampus.domain.values.hash_lists import pack_hashes, unpack_hashes
 from grampus.domain.workflow import Task
 from grampus.protocol import Invocation
 from grampus.storage import split_archive
@@ -65,6 +66,7 @@ CAP_INTERVAL_S = 5.0
 _RECORD, _ARCHIVE, _EARLIER = "kept.json", "kept.zip", "earlier.files"
 _PIECE_BYTES = 1024 * 1024
 _JOB, _SPLIT, _INSTALLED = "job.json", "split.mark", "installed.txt"
+_COLUMNS = "columns.hashes"
 
 
 class AttemptTracking:
@@ -164,6 +166,17 @@ class AttemptTracking:
     def allow_split(self, stem: str) -> None:
         """Call it after `prepare`. Raises OSError."""
         (self.records_of(stem) / _SPLIT).touch()
+
+    def record_columns(self, stem: str, hashes: Iterable[str]) -> None:
+        """Keeps an attempt's `Spec.columns` for the next process of the worker. Raises OSError."""
+        self.records_of(stem).mkdir(mode=0o700, parents=True, exist_ok=True)
+        (self.records_of(stem) / _COLUMNS).write_bytes(pack_hashes(hashes))
+
+    def recorded_columns(self, stem: str) -> tuple[str, ...]:
+        try:
+            return unpack_hashes((self.records_of(stem) / _COLUMNS).read_bytes())
+        except OSError:
+            return ()
 
     def keeps_files(self, stem: str) -> bool:
         """Returns True if `prepare` was called for an attempt, also by an earlier process."""

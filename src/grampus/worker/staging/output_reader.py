@@ -24,6 +24,7 @@ from grampus.worker.output.crashes import crash_warnings, has_died
 from grampus.worker.output.masked_results import MaskedResults
 from grampus.worker.output.results import Results
 from grampus.worker.output.secret_masking.finished_files import raw_stem
+from grampus.worker.output.split_results import ResultSplitter
 from grampus.worker.process.output.files import DEFAULT_CAP
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
@@ -107,12 +108,17 @@ class OutputReader:
         """Adds the fix to a failure that isolation may have caused."""
         return with_fix(error, self._around.view) if self._around else error
 
+    def _splitter(self, staged: StagedAttempt, ended: Ended) -> ResultSplitter | None:
+        if staged.shell or not ended.output or ended.small is not None:
+            return None
+        scratch = self._tracking.scratch_folder(staged.stem)
+        splitter = self._results.splitter(_output_stem(staged), staged.columns, scratch)
+        # After a restart of the worker, only a draft shows that the result may be split.
+        may_split = staged.invocation.splits_columns if staged.invocation else splitter.is_draft
+        return splitter if may_split else None
+
     def _read(self, staged: StagedAttempt, ended: Ended, *, may_repeat: bool) -> ResultRead:
-        stem, shell = staged.stem, staged.shell
-        splitter = None
-        if staged.invocation and staged.invocation.splits_columns and not shell:
-            if ended.output and ended.small is None:
-                splitter = self._results.splitter(_output_stem(staged), staged.blobs)
+        stem, shell, splitter = staged.stem, staged.shell, self._splitter(staged, ended)
         if staged.has_secrets:
             read = self._masked.read(
                 stem, ended, shell, staged.masks, may_repeat=may_repeat, splitter=splitter
@@ -121,6 +127,8 @@ class OutputReader:
             read = self._results.read(stem, ended, shell, may_repeat=may_repeat, splitter=splitter)
         else:
             read = ResultRead(ended.n)
+        if splitter is not None:
+            staged.linked_columns = splitter.linked
         if read.error:
             read = replace(read, error=self.explain(self._masked.mask_proxy(read.error)))
         if has_died(ended) and not shell and not staged.port:
@@ -318,6 +326,8 @@ class OutputReader:
 
     def release(self, staged: StagedAttempt) -> None:
         """Forgets the secrets of an attempt, and deletes the second copy of its result."""
+        with suppress(OSError):
+            self._results.remove_columns(staged.linked_columns)
         if staged.is_split:
             with suppress(OSError):
                 # Freeing a large file takes long, and happens when it is closed.

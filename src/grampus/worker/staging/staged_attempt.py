@@ -40,6 +40,8 @@ class StagedAttempt(Struct):
     #: `Code`: the folder of its bundle, or "", and the tree unless an earlier process has taken it.
     source: str = ""
     unpacked: CheckedTree | None = None
+    #: `Inputs`: the columns of its inputs that its result may name.
+    columns: tuple[str, ...] = ()
     #: `Code`: its working directory.
     folder: str | None = None
     #: `Environment`
@@ -113,6 +115,8 @@ class StagedAttempt(Struct):
     output_blob: str | None = None
     #: True if that is an index (`domain.values.columns`).
     is_split: bool = False
+    #: The files with its new columns that have become blobs, with their hashes.
+    linked_columns: dict[str, str] = {}
     #: The blobs that it has uploaded, each with `BlobTransfer.moves` at the time.
     uploaded: dict[str, int] = {}
 

@@ -194,6 +194,7 @@ class LaunchSteps:
             secret_files=staged.secret_files,
             scratch=self.tracking.scratch_folder(staged.stem),
             as_shown=shown.as_shown if (shown := staged.datasets or staged.home) else None,
+            columns=staged.columns if attempt.invocation.splits_columns else None,
         )
         if used.image is None:
             return build(self.settings)

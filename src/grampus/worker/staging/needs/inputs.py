@@ -24,6 +24,8 @@ _LOST_ITEM = (
     "the result that is its input is lost: no server has it any more. When the run has ended, run"
     " the task that made its list again: grampus run retry {run} --from TASK"
 )
+#: A result is compared with this many columns of its inputs. Any other is written again.
+_MAX_COLUMNS = 1024
 
 
 class Inputs(Need):
@@ -48,6 +50,9 @@ class Inputs(Need):
         inputs = {blob.hash: blob for blob in needed_inputs(invocation)}
         await transfer_each(give, inputs.values())
         await fetch_references(invocation, give, path_of)
+        if staged.columns:
+            staged.has_files_folder = True
+            self.stores.tracking.record_columns(staged.stem, staged.columns)
         if invocation.files or invocation.earlier_files:
             staged.has_files_folder = True
             staged.invocation, self._warnings = await self.stores.tracking.unpack_inputs(
@@ -57,6 +62,8 @@ class Inputs(Need):
     async def _give(self, deadline: Deadline, blob: NeededBlob) -> None:
         """Fetches a blob that the task opens itself."""
         await self.fetch(deadline, blob)
+        if blob.is_column and len(self.staged.columns) < _MAX_COLUMNS:
+            self.staged.columns += (blob.hash,)
         if (team := self.stores.team) is not None:
             self._has_given = True
             path = self.stores.transfer.path(blob.hash)
@@ -67,14 +74,21 @@ class Inputs(Need):
 
     def adopt(self, record: Launched) -> None:
         self.staged.has_files_folder = record.endpoint is None
+        self.staged.columns = self.stores.tracking.recorded_columns(self.staged.stem)
+        self.staged.blobs.update(self.staged.columns)
         self._has_given = True
 
     def release(self) -> None:
         stem, team = self.staged.stem, self.stores.team
-        if self.staged.has_files_folder or has_received_files(self):
+        if self.staged.has_files_folder or has_received_files(self) or self._has_left_columns():
             self.stores.tracking.release(stem)
         if team is not None and self._has_given:
             asyncio.get_running_loop().run_in_executor(None, remove, team.inputs_of(stem))
+
+    def _has_left_columns(self) -> bool:
+        if self.staged.invocation is None or not self.invocation.splits_columns:
+            return False
+        return os.access(self.stores.tracking.scratch_folder(self.staged.stem), os.F_OK)
 
 
 def has_received_files(need: Need) -> bool:
