@@ -67,8 +67,10 @@ NAMES = (
     "partition_rows",
     "large_datasets",
     "dataset_readers",
+    "sweep",
 )
 BRIEF = {
+    "sweep": ["--rounds", "1", "--scale", "0.1"],
     "successor": ["--files", "2000", "--mb", "200"],
     "damage": ["--mb", "10"],
     "outdated_dates": ["--dates", "50", "--workflows", "20"],

@@ -20,7 +20,6 @@ from __future__ import annotations
 import argparse
 import json
 import os
-import resource
 import subprocess
 import sys
 import tempfile
@@ -33,7 +32,7 @@ from typing import NamedTuple
 
 from benchmarks.nightly import LIMIT, SECRET
 from benchmarks.nightly_peers import PREFECT_SETTINGS
-from benchmarks.node import COMPILED, running, tree_seconds
+from benchmarks.node import COMPILED, children_seconds, running, tree_seconds
 from benchmarks.script_pipelines import DLT, LANGCHAIN, PANDAS, PLAIN, SHORT, Pipeline, large_frame
 from grampus import Client
 
@@ -85,12 +84,6 @@ class Measured(NamedTuple):
 
 def size_of(folder: Path) -> int:
     return sum(path.stat().st_size for path in folder.rglob("*") if path.is_file())
-
-
-def children_seconds() -> float:
-    """Returns the CPU time of the child processes that have ended."""
-    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return usage.ru_utime + usage.ru_stime
 
 
 def run_script(pipeline: Pipeline, variant: Variant, folder: Path) -> Measured:
