@@ -70,28 +70,31 @@ async def acquire(keys: SessionKeys, name: str, patience: float) -> int:
     key = place_key(name, keys.session)
     is_ours = Compare(key, "session", "=", keys.session)
     queue = queue_prefix(name)
-    first_two = GetOp(queue, end_of_prefix(queue), 2)
-    done = await keys.txn((is_ours,), (GetOp(key),), (PutOp(key, b"", True), GetOp(key), first_two))
-    own, *in_line = (each for each in done.results if isinstance(each, GetDone))
-    token = own.items[0].created
-    if in_line == [own]:
-        return token  # The lock was free.
+    # This returns no keys, so any number of these requests fit into one proposal.
+    has_places = GetOp(queue, end_of_prefix(queue), limit=0)
+    done = await keys.txn((is_ours,), (), (has_places, PutOp(key, b"", True)))
+    if GetDone((), more=False) in done.results:
+        return done.revision  # The lock was free.
+    token: int | None = None
     predecessor: KeyValue | None = None
     try:
         async with asyncio.timeout(patience):
             while True:
                 revision, found = await _places(keys, name)
-                if not any((each.key, each.created) == (key, token) for each in found):
+                own = next((each for each in found if each.key == key), None)
+                if own is None or token not in (None, own.created):
                     raise LockLost(
                         f"the place in line for lock {name} is lost: its session is over, or its"
                         " key was deleted"
                     )
+                token = own.created
                 predecessor = _predecessor(found, token)
                 if predecessor is None:
                     return token
                 await _wait_for_release(keys, queue, (predecessor.key, key), revision + 1)
     except TimeoutError:
-        await keys.txn((Compare(key, "created", "=", token),), (DeleteOp(key),))
+        is_same_place = Compare(key, "created", "<", done.revision + 1)
+        await keys.txn((is_same_place,), (DeleteOp(key),))
         holder = "another session" if predecessor is None else f"session {predecessor.session}"
         raise Refused(
             f"lock {name} was not free within {patience:g} s: {holder} is before you"

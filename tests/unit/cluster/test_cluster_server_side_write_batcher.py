@@ -152,14 +152,15 @@ async def test_a_command_that_is_too_new_fails_alone() -> None:
             await new
 
 
+@pytest.mark.parametrize(("limit", "proposals"), [(1, [3, 1]), (0, [4])])
 @looped
-async def test_transactions_of_users_count_towards_the_limit_of_reads() -> None:
+async def test_transactions_of_users_count_towards_the_limit_of_reads(limit, proposals) -> None:
     log = Log()
     async with running(log) as (writes, _):
-        txn = writes.txn((), (GetOp(b"a"),), (), None)
+        txn = writes.txn((), (), (GetOp(b"a", limit=limit),), None)
         command = msgspec.msgpack.encode(As(1, "ann", "ann", "t", 1, "", "changeKeys", "keys", txn))
         await asyncio.gather(*(writes.propose(command) for _ in range(4)))
-        assert [len(each) for each in log.calls] == [3, 1]
+        assert [len(each) for each in log.calls] == proposals
 
 
 @looped

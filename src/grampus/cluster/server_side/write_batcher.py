@@ -33,10 +33,12 @@ from grampus.ledger.keys.commands import (
     Command,
     Compare,
     Delete,
+    GetOp,
     Op,
     Origin,
     Put,
     Txn,
+    decode_change,
     encode_command,
 )
 from grampus.ledger.keys.limits import (
@@ -231,6 +233,9 @@ def _split(waiting: list[tuple[bytes, OnAnswer]]) -> list[list[tuple[bytes, OnAn
 
 
 def _may_read(command: bytes) -> bool:
-    """Returns True for each transaction with a `GetOp`, and for few others: a key or value may
-    contain the same bytes."""
-    return b"\xa3get" in command and without_actor(command)[1:8] == b"\xa6kv-txn"
+    """Returns True if the answer to a command may contain keys and values."""
+    if b"\xa3get" not in command:  # The tag of a `GetOp`. Few commands have to be decoded.
+        return False
+    change = decode_change(without_actor(command))
+    operations = (*change.then, *change.orelse) if isinstance(change, Txn) else ()
+    return any(isinstance(each, GetOp) and each.limit for each in operations)

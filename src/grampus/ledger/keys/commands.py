@@ -88,7 +88,8 @@ class DeleteOp(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
 
 
 class GetOp(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="get"):
-    """Reads the key `start`, or at most `limit` keys from `start` to before `end`."""
+    """Reads the key `start`, or at most `limit` keys from `start` to before `end`. With a limit
+    of 0, it only tells whether there are any."""
 
     start: bytes
     end: bytes = b""

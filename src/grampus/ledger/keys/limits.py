@@ -139,9 +139,9 @@ def _check_branch(branch: Sequence[Op], session: int) -> None:
             case DeleteOp():
                 deletes.append(op)
             case GetOp():
-                if not 1 <= op.limit <= MAX_KEYS_PER_COMMAND:
+                if not 0 <= op.limit <= MAX_KEYS_PER_COMMAND:
                     raise _impossible(
-                        f"1 to {MAX_KEYS_PER_COMMAND} keys can be read at once, not {op.limit}"
+                        f"at most {MAX_KEYS_PER_COMMAND} keys can be read at once, not {op.limit}"
                     )
     for delete in deletes:
         end = delete.end or delete.start + b"\0"

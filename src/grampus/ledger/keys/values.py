@@ -9,7 +9,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 
-class KeyValue(Struct, frozen=True, array_like=True):
+class KeyValue(Struct, frozen=True, array_like=True, gc=False):
     """A key with its current value."""
 
     key: bytes
