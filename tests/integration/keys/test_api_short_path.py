@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import json
 import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
@@ -27,7 +28,7 @@ from tests.support.waiting_async import until
 KEYS = [
     "a", "/a/b", "%2Fa%20b", "%C3%A4", "%FF", "a%0A", "a%0Ab", "a%00", "", "k" * 513, "a#b", "a?",
     "a?stale=true", "a?session=7", "a?nonsense=1", "/grampus/services/etl_x/1",
-    "%22%5C%01%7F%E2%80%A8%F0%9F%90%8B", "/grampus/locks/x/1", "a?session=0",
+    "%22%5C%01%7F%E2%80%A8%F0%9F%90%8B", "/locks/y/1", "a?session=0",
     "a?session=7&session=8", f"a?session={'9' * 18}", f"a?session={'9' * 19}",
 ]  # fmt: skip
 HEADERS = [
@@ -50,6 +51,53 @@ def request(method: str, key: str, token: str = TOKEN, header: str = "", body: s
     lines += [header] if header else []
     lines += [f"Content-Length: {len(body)}"] if body else []
     return "\r\n".join([*lines, "", body]).encode()
+
+
+def call(method: str, path: str, token: str = TOKEN, header: str = "", body: str = "") -> bytes:
+    return request(method, "", token, header, body).replace(b"kv/", path.encode(), 1)
+
+
+def txn_of(*keys: str, **more: object) -> str:
+    puts = [{"put": {"key": key, "value": "MQ=="}} for key in keys]
+    return json.dumps({"then": [*puts, {"get": {"prefix": "a"}}], **more})
+
+
+async def coordination_requests(anna: Member, tokens: list[str]) -> list[bytes]:
+    session = (await anna.do("POST", "/sessions", {"name": "s", "ttl": 3_600_000}))["session"]
+    own = f"session={session}"
+    locks = [
+        f"x?{own}", f"x?{own}&wait=20000", f"x?{own}&wait=20001", f"x?wait=0&{own}", "x", f"?{own}",
+        "x?session=999999", f"x?{own}&more=1", f"a%20b?{own}", f"a/b?{own}", f"{'n' * 129}?{own}",
+    ]  # fmt: skip
+    lock_cases = [
+        *((each, anna.token, "", "") for each in locks),
+        *((locks[0], token, "", "") for token in tokens),
+        (locks[0], anna.token, "", '{"dry_run": true}'),
+        (locks[0], anna.token, "Grampus-Run: r1", ""),
+    ]
+    bodies = [
+        txn_of("b", "c"), txn_of("b", "b"), txn_of("/grampus/x"), txn_of("b", session=999999),
+        txn_of("b", compare=[{"key": "b", "op": "=", "version": 0}]), txn_of("b", nonsense=1),
+        txn_of(f"/locks/x/{session}"), txn_of(*map(str, range(129))), "", "{", "[]",
+    ]  # fmt: skip
+    txn_cases = [
+        *((anna.token, "", each) for each in bodies),
+        *((token, "", bodies[0]) for token in tokens),
+        (anna.token, "Content-Type: text/plain", bodies[0]),
+        (anna.token, "Accept-Encoding: gzip", json.dumps({"then": [{"get": {"prefix": ""}}]})),
+    ]
+    return [
+        *(
+            call(method, f"locks/{path}", *rest)
+            for path, *rest in lock_cases
+            for method in ("POST", "POST", "DELETE", "DELETE")
+        ),
+        *(call("POST", "kv:txn", *case) for case in txn_cases),
+        *(call(method, "kv:txn", body=bodies[0]) for method in ("GET", "PUT", "DELETE")),
+        call("POST", "kv:txn?dry_run=true", body=bodies[0]),
+        call("GET", "locks/x?watch=true"),
+        call("PUT", f"locks/x?{own}"),
+    ]
 
 
 @asynccontextmanager
@@ -150,6 +198,7 @@ async def all_requests(node: Node) -> list[bytes]:
         request("GET", "a").replace(b"Host: localhost", b"Host: elsewhere"),
         request("GET", "a").replace(b"Host: localhost\r\n", b""),
         request("GET", "a").replace(b"1.1", b"1.0"),
+        *await coordination_requests(anna, tokens),
         request("DELETE", "a"),
     ]
 
@@ -167,6 +216,17 @@ async def responses_in_trouble(node: Node, client: httpx.AsyncClient) -> list[by
             gate.opened.set()
             # The short path hands the request over, so it gets the headers of a later one.
             found.append(re.sub(rb"(?s)\r\n.*\r\n\r\n", b" ", await asking))
+    for method, path, body in (("POST", "kv:txn", txn_of("late")), ("POST", "locks/late", "")):
+        late = await add_user(node, f"late_{len(path)}", "author", "*")
+        opened = await late.do("POST", "/sessions", {"name": "s", "ttl": 3_600_000})
+        path += "" if body else f"?session={opened['session']}"
+        with pytest.MonkeyPatch.context() as patch:
+            gate = Gate(node, patch, "propose")
+            asking = asyncio.create_task(ask(client, call(method, path, late.token, body=body)))
+            await gate.reached.wait()
+            await revoke(node, late)
+            gate.opened.set()
+            found.append(re.sub(rb"(?s)\r\n.*\r\n\r\n", b" ", await asking))
     for error in (NoQuorum("there is no leader"), RuntimeError("a bug")):
 
         async def fail(error: Exception = error) -> None:
@@ -180,7 +240,7 @@ async def responses_in_trouble(node: Node, client: httpx.AsyncClient) -> list[by
         found.append(await ask(client, request("PUT", "a", body="123")[:-1]))
         patch.setattr(request_guard, "MAX_REQUESTS", 0)
         found.append(await ask(client, request("GET", "big")))
-    assert [status(each) for each in found] == [401, 401, 503, 500, 408, 429]
+    assert [status(each) for each in found] == [401, 401, 401, 401, 503, 500, 408, 429]
     return found
 
 
@@ -212,6 +272,7 @@ def record(folder: Path, *, batching: bool) -> tuple[list[bytes], list[object]]:
 
 
 def test_both_paths_respond_write_and_audit_alike(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("grampus.api.routes.keys.kv_sessions.FIRST_TRY_S", 20)
     fast, fast_rows = record(tmp_path / "fast", batching=True)
     monkeypatch.setattr(plain_requests.HeadReader, "read", lambda self, data: None)
     slow, slow_rows = record(tmp_path / "slow", batching=False)
@@ -237,11 +298,38 @@ def test_an_ordinary_client_needs_neither_h11_nor_the_router(tmp_path, monkeypat
             for expected in (200, 412):
                 put = await client.put(f"/api/v1/kv/{key}", content=b"2", headers=condition)
                 assert put.status_code == expected
+        assert (await client.post("/api/v1/kv:txn", content=txn_of("c"))).json()["succeeded"]
+        session = await node.app.state.shared.backend.keys.open_session("s", 60_000)
+        assert (await client.post(f"/api/v1/locks/x?session={session}&wait=20000")).json()["held"]
+        assert (await client.delete(f"/api/v1/locks/x?session={session}")).status_code == 204
         async with client.stream("GET", "/api/v1/kv?watch=true&from=1") as stream:
             async for line in stream.aiter_lines():
                 if '"key":"a"' in line:
                     break
         running.cancel()
+
+    play_live(tmp_path, scenario)
+
+
+@pytest.mark.parametrize("method", ["POST", "DELETE"])
+def test_a_request_for_a_lock_changes_nothing_if_its_client_has_gone(tmp_path, method) -> None:
+    async def scenario(node: Node, client: httpx.AsyncClient) -> None:
+        keys = node.app.state.shared.backend.keys
+        guard = node.app.state.short_path.args[0].guard
+        async with batching(node):
+            session = await keys.open_session("s", 60_000)
+            if method == "DELETE":
+                await keys.lock("x", session, 60)
+            before = await keys.range(b"/locks/")
+            async with connected(client) as (reader, writer):
+                writer.write(request("GET", "a"))
+                await response(reader)
+                # The server shares this loop, so it gets the request together with the end.
+                writer.write(call(method, f"locks/x?session={session}"))
+                writer.write_eof()
+                assert await reader.read() == b""
+            await until(lambda: guard._active == 0)
+            assert (await keys.range(b"/locks/")).items == before.items
 
     play_live(tmp_path, scenario)
 

@@ -20,11 +20,13 @@ from tests.integration.keys.test_api_short_path import (
     Gate,
     ask,
     batching,
+    call,
     connected,
     request,
     response,
     revoke,
     status,
+    txn_of,
 )
 from tests.support.examples import examples
 from tests.support.waiting_async import until
@@ -34,7 +36,7 @@ HOUR_MS = 3_600_000
 KEYS = ["/a", "/b", "/grampus/x", "/grampus/people/anna/x"]
 SENDERS = ["node", "anna", "bob", "task"]
 MOVES = ["put"] * 12 + ["get"] * 6 + ["watch"] * 2 + ["role", "role", "revoke", "expire", "end"]
-MOVES += ["delete"]
+MOVES += ["delete"] + ["txn", "lock", "lock", "unlock"] * 2
 
 
 def watch_request(token, query=""):
@@ -76,6 +78,12 @@ class History:
             await add_user(self.node, name, "author", "*")
             await self.renew(name)
         await self.renew("task")
+        self.sessions = {}
+        for name, token in self.tokens.items():
+            body = {"name": name, "ttl": HOUR_MS}
+            self.sessions[name] = (await Member(self.node, token).do("POST", "/sessions", body))[
+                "session"
+            ]
 
     async def connect(self):
         return await self.stack.enter_async_context(connected(self.client))
@@ -95,6 +103,15 @@ class History:
         matches = [f'If-Match: "{each}"' for each in (revision, revision, revision + 1)]
         return draw.choice(["", "", "", "If-None-Match: *", *matches])
 
+    def draw_coordination(self, draw, kind, who):
+        if kind == "txn":
+            return call("POST", "kv:txn", self.tokens[who], body=txn_of(*draw.sample(KEYS, 2)))
+        session = self.sessions[who if draw.random() < 0.8 else draw.choice(SENDERS)]
+        path = f"locks/of{session}?session={session}"
+        if kind == "lock":
+            return call("POST", f"{path}&wait=20000", self.tokens[who])
+        return call("DELETE", path, self.tokens[who])
+
     async def move(self, draw):
         kind, who, user = draw.choice(MOVES), draw.choice(SENDERS), draw.choice(["anna", "bob"])
         if kind in ("put", "get", "delete"):
@@ -108,6 +125,10 @@ class History:
             self.seen.append(answer := await response(reader))
             if status(answer) == 401 and draw.random() < 0.5:
                 await self.renew(who)
+        elif kind in ("txn", "lock", "unlock"):
+            reader, writer = self.connections[SENDERS.index(who)]
+            writer.write(self.draw_coordination(draw, kind, who))
+            self.seen.append(await response(reader))
         elif kind == "watch":
             reader, writer = await self.connect()
             writer.write(watch_request(self.tokens[who], draw.choice(["", "&from=1"])))
@@ -146,7 +167,7 @@ def record(folder, seed):
             async with batching(node), AsyncExitStack() as stack:
                 history, draw = History(node, client, stack, patch), random.Random(seed)
                 await history.begin()
-                for _ in range(100):
+                for _ in range(120):
                     await history.move(draw)
         found.extend(each and TIMES_AND_IDS.sub(b"", each) for each in history.seen)
         for sql in (

@@ -77,7 +77,7 @@ def json_body(limit: int = JSON_LIMIT) -> Body:
 
     def reader_of(model: type[BaseModel], is_heavy: bool) -> Callable[[Request], object]:
         async def read_unparsed(request: Request) -> Unparsed:
-            return Unparsed(partial(_parse, await read_json(request, limit), model))
+            return Unparsed(partial(parse_body, await read_json(request, limit), model))
 
         return read_unparsed if is_heavy else json_reader(model, limit)
 
@@ -92,17 +92,17 @@ def json_reader(model: type[Model], limit: int) -> Callable[[Request], Awaitable
         if len(data) > _MANY_PARTS and await asyncio.to_thread(_count_parts, data) > _MANY_PARTS:
             await compute(request.app.state.shared.backend, math.inf, _check, data, model)
         if len(data) <= JSON_LIMIT:
-            return _parse(data, model)
-        return await asyncio.to_thread(_parse, data, model)
+            return parse_body(data, model)
+        return await asyncio.to_thread(parse_body, data, model)
 
     return read
 
 
 def _check(data: bytes, model: type[BaseModel]) -> None:
-    _parse(data, model)
+    parse_body(data, model)
 
 
-def _parse(data: bytes, model: type[Model]) -> Model:
+def parse_body(data: bytes, model: type[Model]) -> Model:
     spend(BODY_BYTE * len(data))
     value = decode_body(data)
     if len(data) > JSON_LIMIT:

@@ -1,6 +1,6 @@
-"""Answers plain and conditional puts, gets and watches of keys without h11 or FastAPI.
+"""Answers puts, gets, watches, transactions and locks without h11 or FastAPI.
 
-Rule: a client can't tell this path from the ordinary one in `routes/keys/kv.py`. It uses the same
+Rule: a client can't tell this path from the ordinary one in `routes/keys/`. It uses the same
 checks, limits and commands, and writes the same responses. It hands over whatever is unusual or
 about to be refused, and a request whose caller's rights have changed meanwhile.
 """

@@ -23,7 +23,7 @@ from grampus.api.http.plain_requests import (
 from grampus.api.http.request_guard import COMMON_HEADERS
 from grampus.api.http.server_list import CONNECTION
 from grampus.api.identity.on_behalf import as_caller, is_stale, signs_keys
-from grampus.api.problems import error_response
+from grampus.api.problems import HttpProblem, error_response
 from grampus.api.requests.conditional_requests import condition_failed
 from grampus.api.rights.keys import (
     check_list,
@@ -35,8 +35,9 @@ from grampus.api.rights.keys import (
 from grampus.api.routes.keys import kv
 from grampus.api.routes.runs.streams import SSE
 from grampus.api.schemas.keys.keys import encode_key
+from grampus.api.short_path.coordination import Coordination
 from grampus.api.short_path.sender import Sender
-from grampus.api.short_path.shared import ShortPath
+from grampus.api.short_path.shared import ShortPath, Unusual
 from grampus.api.short_path.watch_stream import WatchStream, read_watch
 from grampus.cluster.client_side.messages import Seen, View
 from grampus.cluster.server_side.write_batcher import error_of
@@ -48,7 +49,7 @@ from grampus.ledger.commands import Refusal
 from grampus.ledger.keys.commands import Compare, Origin, PutOp, TxnDone, Written
 from grampus.ledger.keys.limits import check_key
 
-_KEYS = b"/api/v1/kv/"
+_KEYS, _LIST = b"/api/v1/kv/", b"/api/v1/kv?"
 #: The only query of a put that needs no validation. Every registration has it.
 _SESSION = re.compile(rb"session=([1-9][0-9]{0,17})")
 _RUN, _NO_RUN, _RAW = RUN_HEADER.lower().encode(), NO_RUN.encode(), kv.RAW.encode()
@@ -60,10 +61,6 @@ _OK = (
     b'HTTP/1.1 200 OK\r\n%sgrampus-seen: %s:%d\r\netag: "%d"\r\ncontent-length: %d\r\n'
     b"content-type: %s\r\n%s\r\n%s"
 )
-
-
-class Unusual(Exception):
-    """The ordinary path has to answer this request."""
 
 
 class Handler:
@@ -125,26 +122,53 @@ class Handler:
         try:
             if head.method == b"PUT":
                 self._start_put(body)
+            elif head.method != b"GET":
+                self._check_writer()
+                self._connection.spawn(self._coordinate(body))
             elif not _UNUSUAL_FOR_READS.isdisjoint(head.headers.by_name):
                 raise Unusual
             elif head.target.startswith(_KEYS):
                 self._start_get()
-            else:
+            elif head.target.startswith(_LIST):
                 self._start_watch()
+            else:
+                raise Unusual
         except (Unusual, GrampusError):
             self._hand_over()
+
+    def _check_writer(self) -> None:
+        # With somebody's token, a task may belong to a trial.
+        names_run = self._head.headers.by_name.get(_RUN, _NO_RUN) != _NO_RUN
+        if (names_run and not self._sender.caller.run) or not self._keys.writes.is_running:
+            raise Unusual
+
+    # transactions and locks
+
+    async def _coordinate(self, body: bytes) -> None:
+        request = Coordination(self._path.state, self._sender, self._connection)
+        try:
+            response = await request.answer(self._head, body)
+        except Unusual:
+            self._hand_over()
+        except (GrampusError, HttpProblem) as error:
+            if request.has_written:
+                self._respond_error(error)
+            else:
+                self._hand_over()
+        except BaseException:
+            self._path.guard.leave()
+            raise
+        else:
+            await self._respond(response)
 
     # puts
 
     def _start_put(self, value: bytes) -> None:
+        self._check_writer()
         key, query = _key_and_query(self._head.target)
         caller, writes = self._sender.caller, self._keys.writes
-        # With somebody's token, a task may belong to a trial.
-        may_be_trial = not caller.run and self._head.headers.by_name.get(_RUN, _NO_RUN) != _NO_RUN
         session = _SESSION.fullmatch(query) if query else None
-        if may_be_trial or key.startswith(LOCKS) or (query and not session):
-            raise Unusual
-        if not writes.is_running:
+        if key.startswith(LOCKS) or (query and not session):
             raise Unusual
         rights = self._sender.rights_for("putKey")
         origin = Origin(int(session[1])) if session else None
@@ -284,7 +308,7 @@ class Handler:
         date, history = self._connection.date_header(), self._keys.history.encode()
         self._finish(_OK % (date, history, revision, etag, len(body), media_type, more, body))
 
-    def _respond_error(self, error: GrampusError) -> None:
+    def _respond_error(self, error: GrampusError | HttpProblem) -> None:
         request = Request(self._connection.scope_of(self._head))
         self._connection.spawn(self._respond(error_response(request, error)))
 

@@ -8,12 +8,17 @@ from starlette.types import Scope
 
 from grampus.api.identity.authentication import Authenticator
 from grampus.api.rights.rights import Rights, check_route, rights_of
-from grampus.api.routes.keys import kv
+from grampus.api.routes.keys import kv, kv_sessions, kv_txn
 from grampus.api.routes.keys.watch_rights import WatchRights
 from grampus.api.run_notifier import RunNotifier
 from grampus.domain.access.caller import Caller
 
-ROUTES = {each.operation_id: each for each in kv.router.routes if isinstance(each, APIRoute)}
+ROUTES = {
+    route.operation_id: route
+    for module in (kv, kv_sessions, kv_txn)
+    for route in module.router.routes
+    if isinstance(route, APIRoute)
+}
 
 
 class Sender:

@@ -22,6 +22,10 @@ READS_PER_TURN = 32
 AfterBarrier = Callable[[Exception | None], None]
 
 
+class Unusual(Exception):
+    """The ordinary path has to answer this request."""
+
+
 class ShortPath:
     def __init__(self, state: AppState, guard: RequestGuard, authenticator: Authenticator) -> None:
         self.state = state

@@ -44,13 +44,18 @@ OfSession = Annotated[int, Query(ge=1, le=NUMBER, description="ID of the session
 LockName = Annotated[str, Path(description="Name of the lock: at most 128 bytes, without `/`.")]
 
 
+async def notice_close() -> None:
+    """Gives the server time to see the end of a connection that has arrived with its request."""
+    for _ in range(_CLOSE_ITERATIONS):
+        await asyncio.sleep(0)
+
+
 async def check_connected(request: Request) -> None:
     """Raises HttpProblem if the client has closed the connection.
 
     While a server hangs, the client goes on with another one. If the old request was carried out
     afterwards, the session would hold a lock, or lose it, without knowing that."""
-    for _ in range(_CLOSE_ITERATIONS):
-        await asyncio.sleep(0)
+    await notice_close()
     if await request.is_disconnected():
         raise HttpProblem("request-timeout", "the client has closed the connection")
 
