@@ -282,3 +282,20 @@ def test_the_cell_of_a_notebook_is_checked_like_a_file(
     wrong = run_cell(monkeypatch, CELL % (top, f"if {call} is None: pass"), flags)
     (problem,) = wrong.trace().problems
     assert ("tests the placeholder" in problem.message, problem.line) == (True, 5)
+
+
+@pytest.mark.parametrize(
+    "after",
+    [
+        lambda previous: [previous] if previous is not None else [],
+        lambda previous: None if previous is None else previous,
+        lambda previous: [previous] if previous else [],
+    ],
+)
+def test_a_chain_may_test_for_its_first_task(after):
+    def chain():
+        previous = None
+        for _ in range(3):
+            previous = load.options(after=after(previous))("a")
+
+    assert [each.after for each in traced(chain).tasks] == [(), ("load",), ("load_2",)]

@@ -309,6 +309,16 @@ class Computed(Reference):
         )
 
 
+class Choice(Computed):
+    """`a if test else b`, where `test` looks at the result of a task."""
+
+    __slots__ = ("_branches",)
+
+    def __init__(self, value: Computed, branches: tuple[object, ...]) -> None:
+        super().__init__(value._owner, value._root, tree_of(value), value._place)
+        self._branches = branches
+
+
 class TypeTest(Computed):
     """`is` or `isinstance` on the output of a task, with the answer for the placeholder itself."""
 

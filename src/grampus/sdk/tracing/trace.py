@@ -34,6 +34,7 @@ from grampus.sdk.tracing.recording import Place as Place
 from grampus.sdk.tracing.refs import (
     UNKNOWN,
     Branch,
+    Choice,
     Computed,
     Condition,
     Output,
@@ -409,7 +410,7 @@ class Trace:
         if after is None:
             return {}
         found: list[object] = []
-        for item in after if isinstance(after, list | tuple) else [after]:
+        for item in _awaited(after):
             if isinstance(item, Branch) and owner_of(item) is self:
                 found.append({"either": list(tasks_of(item))})
             elif isinstance(item, Output) and owner_of(item) is self:
@@ -524,6 +525,14 @@ class Trace:
         elif is_marked(key):
             self.add_problem(field, "a template() can't be a key: pass it as a value")
         return str(key)
+
+
+def _awaited(after: object) -> list[object]:
+    """A script runs its tasks in order, whichever side of `[previous] if previous else []` it
+    takes. So a task waits for both."""
+    if isinstance(after, Choice):
+        return [item for side in after._branches if side is not None for item in _awaited(side)]
+    return list(after) if isinstance(after, list | tuple) else [after]
 
 
 def _is_unpacked(value: Computed) -> bool:

@@ -16,8 +16,10 @@ from grampus.sdk.tracing.observing.in_place import check_last_update
 from grampus.sdk.tracing.observing.library_calls import call_library, is_own
 from grampus.sdk.tracing.observing.type_tests import is_same
 from grampus.sdk.tracing.refs import (
+    Choice,
     Computed,
     Condition,
+    Output,
     ParamRef,
     Reference,
     TypeTest,
@@ -181,7 +183,10 @@ def choose(site: int, word: str, test: Any, *branches: object) -> Any:
         return test._decide()
     if word != "if" and isinstance(test, Condition) and isinstance(branches[0], Condition):
         return test.short_circuit(word, branches[0])
-    return apply(test, word, test, *branches)
+    chosen = apply(test, word, test, *branches)
+    if word == "if" and isinstance(test, Output | TypeTest) and isinstance(chosen, Computed):
+        return Choice(chosen, branches)
+    return chosen
 
 
 #: The middle operands of chained comparisons, by frame and site.
