@@ -1,5 +1,6 @@
 """local() refuses each change that a worker would lose, and nothing else."""
 
+import decimal
 import random
 import sys
 from types import ModuleType
@@ -89,6 +90,8 @@ def test_a_global_is_reported_in_the_second_run_too(refusals_of, dynamic):
         ("from random import choice\ndef fix(n): random.seed(n)\nfix(1)", "choice('ab')", SAME),
         ("np.random.seed(0)", "n > 2 and np.random.rand()", ""),
         ("import pandas\nnp.random.seed(0)", "pandas.Series([1, 2]).sample(n=1)", SAME),
+        ("import pandas\nnp.random.seed(0)", "pandas.Series([1, 2]).sample(1)", SAME),
+        ("import pandas\nnp.random.seed(0)", "pandas.Series([1]).sample(1, random_state=n)", ""),
         ("np.random.seed(0)\nclass Own:\n def sample(n): ...", "Own.sample(n=1)", ""),
         ("if __name__ == '__main__': random.seed(0)", "random.random()", ""),
     ],
@@ -96,6 +99,42 @@ def test_a_global_is_reported_in_the_second_run_too(refusals_of, dynamic):
 def test_only_a_generator_that_is_seeded_on_import_repeats(refusals_of, setup, body, expected):
     text = f"import numpy as np\n{setup}\n@task\ndef sample(n): {body}\n"
     check(refusals_of(text + declare("flow", "sample.map([1, 2])", False)), expected)
+
+
+RETURNED = """
+import decimal, functools
+from decimal import Decimal
+RATES = {"EUR": 1, "NOK": 1, "token": None}
+def rates(): return RATES
+class Client: calls = 0
+@functools.cache
+def cached(): return {"rate": 1, "client": Client()}
+cached()["client"].calls = 0
+"""
+
+
+@pytest.mark.parametrize("dynamic", [False, True])
+@pytest.mark.parametrize(
+    ("first", "second", "expected"),
+    [
+        ("rates()['EUR'] = 2", "rates()['EUR']", "`first` changes `RATES` and `second` uses it"),
+        ("rates()['EUR'] = 2", "RATES['NOK']", ""),
+        ("rates()['EUR'] = 2", "1", ""),
+        ("rates().update(USD=2, token='a')", "rates()", ""),
+        ("cached()['rate'] = 2", "cached()", "the cached result of `cached()`"),
+        ("cached()['client'].calls += 1", "cached()", ""),
+        ("dict(cached())['rate'] = 2", "cached()", ""),
+        ("decimal.getcontext().prec = 2", "Decimal(1) / 3", "the `decimal` context"),
+        ("decimal.getcontext().prec = 2", "1 / 3", ""),
+        ("decimal.getcontext().prec", "Decimal(1) / 3", ""),
+    ],
+)
+def test_a_change_counts_even_if_the_source_does_not_show_it(
+    refusals_of, first, second, expected, dynamic
+):
+    text = f"{RETURNED}@task\ndef first(): {first}\n@task\ndef second(): return str({second})\n"
+    with decimal.localcontext():
+        check(refusals_of(text + declare("flow", "first(); second()", dynamic)), expected)
 
 
 @pytest.mark.parametrize("dynamic", [False, True])

@@ -20,6 +20,10 @@ MAX_ENCODED_BYTES = 2_000
 WATCHED_FILES = "used-later.json"
 #: Begins the path of a use that isn't about an argument. A module and a global's name follow.
 GLOBAL = "[global]"
+#: One of these follows if no source shows a write. They name what is compared: the entries that a
+#: value already had, the `decimal` context, the draws from a generator, or only those draws that
+#: repeat an earlier task's.
+ENTRIES, CONTEXT, DRAWS, REPEATS = "[entries]", "[context]", "[draws]", "[repeats]"
 #: Paths that only say whether the task in `user` took parts of a value before the call, or after.
 EARLIER, LATER = "[earlier]", "[later]"
 #: Begins the reason of a task that has failed one of these checks. No `except` may handle that.
@@ -31,10 +35,15 @@ def is_global(use: LaterUse) -> bool:
     return use.path[:1] == (GLOBAL,)
 
 
+def is_unseen(use: LaterUse) -> bool:
+    """Returns True for a global that is checked although nothing suggests a change."""
+    return is_global(use) and use.path[-1] in (ENTRIES, CONTEXT, DRAWS, REPEATS)
+
+
 def encode_uses(uses: Iterable[LaterUse]) -> bytes:
     """Drops the uses that exceed the size limit. Returns no bytes for none."""
     kept, size = list[bytes](), 1
-    for data in map(msgspec.json.encode, dict.fromkeys(uses)):
+    for data in map(msgspec.json.encode, sorted(dict.fromkeys(uses), key=is_unseen)):
         if size + len(data) < MAX_ENCODED_BYTES:
             kept.append(data)
             size += len(data) + 1

@@ -21,7 +21,7 @@ from grampus.sdk.changes.source import (
     through_aliases,
     writes_in,
 )
-from grampus.tasks.changes.objects import SCALARS, follow, is_record, is_users_file
+from grampus.tasks.changes.objects import SCALARS, follow, is_memoized, is_record, is_users_file
 from grampus.tasks.signatures.annotations import unwrapped
 
 _MAX_FUNCTIONS = 200
@@ -65,7 +65,7 @@ class Footprint:
     def _enter(self, value: Any) -> None:
         if type(value).__name__ in ("TaskFunction", "WorkflowFunction") and self._enters_tasks:
             value = unwrapped(value)
-        elif type(value) in (classmethod, staticmethod, FunctionType) or _is_memoized(value):
+        elif type(value) in (classmethod, staticmethod, FunctionType) or is_memoized(value):
             value = unwrapped(value)
         if type(value) is property:
             value = value.fget
@@ -134,11 +134,7 @@ class _Scope(NamedTuple):
 
 
 #: The modules whose functions are also recognized after `from module import name`.
-_KNOWN = ("os", "random", "numpy.random", "torch", "dotenv", "mlflow")
-
-
-def _is_memoized(value: object) -> bool:
-    return type(value).__name__ == "_lru_cache_wrapper"
+_KNOWN = ("os", "random", "numpy.random", "torch", "dotenv", "mlflow", "decimal")
 
 
 def _imports_in(tree: ast.AST) -> Iterator[tuple[str, str]]:

@@ -51,14 +51,19 @@ def library_draws(footprint: Footprint) -> set[str]:
     return found
 
 
-def seeded_draws(footprint: Footprint) -> dict[object, Variable | str]:
+def inherited_seeds(footprint: Footprint, imported: Footprint) -> set[str]:
+    """Returns the libraries whose generator a task finds seeded by an import, and leaves so."""
+    seeded = Footprint()
+    seeded.library_calls = [call for call in imported.library_calls if _has_seed(call.node)]
+    return library_seeds(seeded) - library_seeds(footprint)
+
+
+def seeded_draws(footprint: Footprint, inherited: set[str]) -> dict[object, Variable | str]:
     """Returns the seeded generators that a task uses as it finds them, by identity. A string names
     a library."""
-    found: dict[object, Variable | str] = {}
-    if libraries := library_draws(footprint) - library_seeds(footprint):
-        seeded = on_import(footprint.code.values())
-        seeded.library_calls = [call for call in seeded.library_calls if _has_seed(call.node)]
-        found.update((name, name) for name in sorted(libraries & library_seeds(seeded)))
+    found: dict[object, Variable | str] = {
+        name: name for name in sorted(inherited & library_draws(footprint))
+    }
     resets = footprint.writes + [each for each in footprint.methods if each.steps[-1] in _RESETS]
     for variable in footprint.reads:
         if is_generator(variable.value) and all(v.value is not variable.value for v in resets):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 
 from grampus.sdk.changes.footprint import Footprint
-from grampus.sdk.changes.generators import on_import
 
 _MLFLOW_LOGS = r"mlflow\.((\w+\.)?log_\w+|set_tags?)"
 #: Patterns for the calls that change a setting, and for the calls that use it.
@@ -37,10 +36,10 @@ def uses_setting(footprint: Footprint, uses: str) -> bool:
     return any(re.fullmatch(uses, name) for name in names)
 
 
-def lacks_setting(footprint: Footprint, uses: str) -> bool:
-    """Returns True if a task uses a setting that neither it nor the import of its module sets."""
+def lacks_setting(footprint: Footprint, imported: Footprint, uses: str) -> bool:
+    """Returns True if a task uses a setting that neither it nor an import sets."""
     return (
         uses_setting(footprint, uses)
         and uses not in settings_of(footprint).values()
-        and uses not in settings_of(on_import(footprint.code.values())).values()
+        and uses not in settings_of(imported).values()
     )

@@ -9,21 +9,29 @@ from __future__ import annotations
 
 import ast
 import os
+import sys
 from collections import Counter
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path
 from types import FunctionType, ModuleType
 from typing import Any
 
-from grampus.domain.values.later_use import EACH, GLOBAL, LaterUse, Steps
+from grampus.domain.values.later_use import DRAWS, EACH, GLOBAL, REPEATS, LaterUse, Steps
 from grampus.sdk.changes.file_parents import find_escape
 from grampus.sdk.changes.footprint import Footprint, Variable, is_changed_by
-from grampus.sdk.changes.generators import library_draws, library_seeds, seeded_draws
+from grampus.sdk.changes.generators import (
+    inherited_seeds,
+    library_draws,
+    library_seeds,
+    on_import,
+    seeded_draws,
+)
 from grampus.sdk.changes.library_settings import lacks_setting, settings_of, uses_setting
 from grampus.sdk.changes.live_arguments import held_by_frames
 from grampus.sdk.changes.snapshot import Snapshot
 from grampus.sdk.changes.source import function_tree, known_steps, path_of, writes_in
+from grampus.sdk.changes.unseen_writes import UnseenWrites
 from grampus.tasks.changes.arguments import SEED_ADVICE
 from grampus.tasks.changes.checks import OncePerTopic
 from grampus.tasks.changes.objects import SCALARS, best_effort, is_record, walk
@@ -39,15 +47,24 @@ _GENERATORS = {
     "torch": ("torch", "default_generator"),
 }
 _WORKFLOW = "the workflow function"
+#: Its state also shows the draws inside libraries. They use `random` for delays too, and PyTorch
+#: draws whenever a model is loaded, so the states of those two would refuse correct code.
+_NUMPY = "numpy.random"
 
 
 class _Task:
-    def __init__(self, function: Callable[..., Any], is_workflow: bool) -> None:
+    def __init__(
+        self, function: Callable[..., Any], is_workflow: bool, top: dict[str, Any]
+    ) -> None:
+        """`top` has the globals of the workflow's module, which a worker imports first."""
         self.name, self.calls = f"`{function.__name__}`", Counter[str]()
         #: The tasks of a called workflow get no checks from here.
         self.is_workflow = is_workflow
         self.footprint = Footprint(function)
-        self.draws = seeded_draws(self.footprint)
+        self.imported = on_import([top, *self.footprint.code.values()])
+        self.seeds = inherited_seeds(self.footprint, self.imported)
+        self.draws = seeded_draws(self.footprint, self.seeds)
+        self.unseen = UnseenWrites(self.name, self.footprint)
         self.inputs = _inputs_of(self.footprint)
         #: What each of its calls has to check, and the latest of these lists for each line.
         self.uses: list[list[LaterUse]] = []
@@ -65,6 +82,7 @@ class SharedState:
     ) -> None:
         """Create it before the `workflow` function runs. `root` has the workflow's files."""
         self._root, self._refuse_once, self._is_dynamic = root, OncePerTopic(refuse), is_dynamic
+        self._top: dict[str, Any] = getattr(unwrapped(workflow), "__globals__", {})
         self._own = Footprint()
         self._snapshot = Snapshot(self._own)
         with best_effort:
@@ -115,14 +133,15 @@ class SharedState:
                 self._check_inputs(task, env if isinstance(env, Mapping) else ())
                 self._check_draws(task, uses, options.get("map", []))
                 self._look_ahead(task, uses)
+                self._check_unseen(task, uses, options.get("map", []))
                 task.latest[line] = uses
-            if task.footprint.writes and (task.calls[line] <= _MAX_CALLS or not self._is_dynamic):
+            if task.calls[line] <= _MAX_CALLS or (task.footprint.writes and not self._is_dynamic):
                 task.uses.append(uses)
         return uses
 
     def _task(self, function: Callable[..., Any], is_workflow: bool = False) -> _Task:
         if function not in self._tasks:
-            self._tasks[function] = _Task(function, is_workflow)
+            self._tasks[function] = _Task(function, is_workflow, self._top)
         self._tasks[function].is_workflow |= is_workflow
         return self._tasks[function]
 
@@ -154,9 +173,31 @@ class SharedState:
                 text = f"{_WORKFLOW} seeds `{name}` and {task.name} draws from it, {_NOT_SHARED}"
                 self._watch(task, uses, _use_of(name, f"{text}. {SEED_ADVICE}"))
 
+    def _check_unseen(self, task: _Task, uses: list[LaterUse], items: object) -> None:
+        """Nothing suggests these changes, so they don't keep the tasks from sharing a process."""
+        if _NUMPY in task.seeds and "numpy" in sys.modules and not task.is_workflow:
+            is_repeated = type(items) is not list or len(items) > 1 or task.calls.total() > 1
+            text = f"{task.name} draws from `{_NUMPY}`, which is seeded on import, so it gets the"
+            text = f"{text} same random numbers as another call. {SEED_ADVICE}"
+            check = DRAWS if is_repeated else REPEATS
+            uses.append(LaterUse((GLOBAL, *_GENERATORS[_NUMPY], check), (), text, False))
+        if self._is_dynamic:
+            for later in self._live_tasks(_live_values()) if task.unseen.may_write else ():
+                _add_new(uses, task.unseen.uses_by(later.unseen))
+            return
+        for earlier in self._tasks.values():
+            if not earlier.is_workflow and (found := list(earlier.unseen.uses_by(task.unseen))):
+                for its_uses in earlier.uses[:_MAX_CALLS]:
+                    _add_new(its_uses, found)
+
+    def _live_tasks(self, live: Iterable[object]) -> Iterator[_Task]:
+        for value in live:
+            if type(value).__name__ in ("TaskFunction", "WorkflowFunction", "function"):
+                yield self._task(unwrapped(value))
+
     def _check_settings(self, task: _Task) -> None:
         for call, (setter, uses) in self._settings.items():
-            if lacks_setting(task.footprint, uses):
+            if lacks_setting(task.footprint, task.imported, uses):
                 text = f"{setter} calls `{call}()`, but {task.name} runs in another process"
                 self._refuse((call, task.name), f"{text}. Call it inside that task")
         for call, uses in settings_of(task.footprint).items():
@@ -187,14 +228,10 @@ class SharedState:
         """Watches what the workflow function reads after this call, and what its next calls do."""
         if not task.footprint.writes:
             return
-        held = list(held_by_frames())
-        live = [each.value for each in held]
-        live += [vars(x.value).get(x.steps[0]) for x in held if _is_module(x.value) and x.steps]
+        live = _live_values()
         readers = [(x, _WORKFLOW) for x in _inputs_of(self._own) if _is_reached(x, live)]
-        for value in live if self._is_dynamic else ():
-            if type(value).__name__ in ("TaskFunction", "WorkflowFunction", "function"):
-                later = self._task(unwrapped(value))
-                readers += [(variable, later.name) for variable in later.inputs]
+        for later in self._live_tasks(live) if self._is_dynamic else ():
+            readers += [(variable, later.name) for variable in later.inputs]
         for variable, reader in readers:
             if task in self._writers_of(variable):
                 self._watch(task, uses, _use_by(task, variable, reader))
@@ -253,6 +290,19 @@ def _use_by(writer: _Task, variable: Variable, reader: str) -> LaterUse:
 
 def _has(uses: Sequence[LaterUse], use: LaterUse) -> bool:
     return any((each.path, each.part) == (use.path, use.part) for each in uses)
+
+
+def _add_new(uses: list[LaterUse], found: Iterable[LaterUse]) -> None:
+    for use in found:
+        if not _has(uses, use):
+            uses.append(use)
+
+
+def _live_values() -> list[Any]:
+    """Returns what the workflow function still uses after the current call."""
+    held = list(held_by_frames())
+    in_modules = [vars(x.value).get(x.steps[0]) for x in held if _is_module(x.value) and x.steps]
+    return [*(each.value for each in held), *in_modules]
 
 
 def _is_module(value: object) -> bool:

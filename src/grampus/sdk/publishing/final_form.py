@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.run_warnings import within_limits
-from grampus.domain.values.later_use import is_global
+from grampus.domain.values.later_use import is_global, is_unseen
 from grampus.domain.workflow import Workflow
 from grampus.errors import Forbidden
 from grampus.http_client.transport import Transport
@@ -30,5 +30,6 @@ def final_form(transport: Transport, loaded: Loaded) -> Loaded:
 
 def _with_warnings(workflow: Workflow) -> Workflow:
     """Until its last server is upgraded, a cluster can't store `later_uses`, and only warns."""
-    texts = (x.user for uses in workflow.later_uses.values() for x in uses if is_global(x))
+    uses = (use for uses in workflow.later_uses.values() for use in uses)
+    texts = (use.user for use in uses if is_global(use) and not is_unseen(use))
     return replace(workflow, later_uses={}, warnings=within_limits(dict.fromkeys(texts)))

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from typing import Any
 
 from grampus.domain.run import OUTPUT_NOT_KEPT
-from grampus.domain.values.later_use import DIFFERS, LaterUse, decode_uses, is_global
+from grampus.domain.values.later_use import DIFFERS, ENTRIES, LaterUse, decode_uses, is_global
 from grampus.tasks.cache.hints import hint
 from grampus.tasks.changes.arguments import by_name, watch
 from grampus.tasks.changes.objects import walk
@@ -87,15 +87,13 @@ class Checks:
         self._raise_failure()
         uses = decode_uses(self._later_uses)
         watched: list[Any] = watch([x for x in uses if not is_global(x)], arguments, function)
-        if of_globals := [use for use in uses if is_global(use)]:
-            from grampus.tasks.changes.globals import WatchedGlobal
-
-            watched += [WatchedGlobal(use, function) for use in of_globals]
+        listening = ExitStack()
+        watched += _watch_globals(list(filter(is_global, uses)), function, listening)
         # A cached result may serve a later version of the workflow, which has other uses.
         all_uses = [LaterUse((key,), (), "") for key in arguments if is_cached]
         everything = watch(all_uses, arguments, function)
         try:
-            with self.joins(function):
+            with listening, self.joins(function):
                 result = finish(function(*args, **kwargs))
         except BaseException as error:  # The caller may handle it, and go on with the original.
             self._raise_failure()
@@ -117,6 +115,20 @@ class Checks:
         """The code between a check and here may have caught it."""
         if self._failure is not None:
             raise self._failure from None
+
+
+def _watch_globals(uses: list[LaterUse], function: object, listening: ExitStack) -> Iterator[Any]:
+    for use in uses:
+        if use.path[-1] != ENTRIES:
+            from grampus.tasks.changes.globals import WatchedGlobal
+
+            yield WatchedGlobal(use, function)
+        elif not use.is_brief:
+            from grampus.tasks.changes.entries import WatchedEntries
+
+            entries = WatchedEntries(use, function)
+            listening.enter_context(entries.listening())
+            yield entries
 
 
 def _after_change(text: str, error: Exception) -> TaskFailure:

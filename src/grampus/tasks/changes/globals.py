@@ -7,7 +7,7 @@ import os
 from collections.abc import Mapping
 from typing import Any
 
-from grampus.domain.values.later_use import LaterUse
+from grampus.domain.values.later_use import CONTEXT, REPEATS, LaterUse
 from grampus.tasks.changes.fingerprint import Fingerprint
 from grampus.tasks.changes.objects import (
     MISSING,
@@ -19,23 +19,33 @@ from grampus.tasks.changes.objects import (
 )
 from grampus.tasks.signatures.annotations import unwrapped
 
+#: The latest run in this process, with each state of a generator from which one of its tasks drew.
+_drawn: dict[str, set[str]] = {}
+
 
 class WatchedGlobal:
     def __init__(self, use: LaterUse, function: object) -> None:
         self.use = use
         self._namespace: Mapping[str, Any] = {}
         with best_effort:
-            self._namespace = _namespace_of(str(use.path[1]), function)
+            self._namespace = namespace_of(str(use.path[1]), function)
         #: Holding the value keeps another object from getting its `id`.
         self._value = self._read()
         self._before = self._state_of(self._value)
 
     def describe_change(self, result: object) -> str:
         """Returns what is lost, or "" if nothing is."""
-        return self.use.user if self._state_of(self._read()) != self._before else ""
+        if self._state_of(self._read()) == self._before:
+            return ""
+        if self.use.path[-1] == REPEATS and _is_first_draw(repr(self._before)):
+            return ""
+        return self.use.user
 
     def _read(self) -> Any:
         value = self._namespace.get(str(self.use.path[2]), MISSING)
+        if self.use.path[-1] == CONTEXT:
+            context = value()
+            return context.prec, context.rounding
         return follow(dict(os.environ) if value is os.environ else value, self.use.part)
 
     def _state_of(self, value: Any) -> object:
@@ -49,7 +59,18 @@ class WatchedGlobal:
         return identity, found.checksum, found.generators
 
 
-def _namespace_of(module: str, function: Any) -> Mapping[str, Any]:
+def _is_first_draw(state: str) -> bool:
+    """Two tasks that draw from the same state certainly get the same numbers."""
+    run = os.environ.get("GRAMPUS_RUN", "")
+    if run not in _drawn:
+        _drawn.clear()
+    earlier = _drawn.setdefault(run, set())
+    is_first = not run or state not in earlier
+    earlier.add(state)
+    return is_first
+
+
+def namespace_of(module: str, function: Any) -> Mapping[str, Any]:
     """A script that has published itself has another name on a worker."""
     own: Mapping[str, Any] = getattr(unwrapped(function), "__globals__", {})
     is_own = module in ("__main__", own.get("__name__"))

@@ -87,6 +87,22 @@ def is_record(kind: Any) -> bool:
     return module is None or is_users_file(getattr(module, "__file__", None))
 
 
+def is_memoized(value: object) -> bool:
+    return type(value).__name__ == "_lru_cache_wrapper"
+
+
+def is_table(value: object) -> bool:
+    kind: Any = type(value)
+    return not _SIZED.isdisjoint(lineage(kind))
+
+
+def is_plain_data(value: object) -> bool:
+    """Returns True for a value that, unlike a client or a model, doesn't change by being used."""
+    kind: Any = type(value)
+    has_fields = any(hasattr(kind, name) for name in _DECLARED_FIELDS) or kind.__name__ in _RECORDS
+    return kind in (dict, list, tuple) or has_fields or is_table(value)
+
+
 def attributes_of(value: object) -> dict[str, Any]:
     """Returns the attributes of an object, without those that only cache something."""
     kind: Any = type(value)

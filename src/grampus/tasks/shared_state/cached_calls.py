@@ -230,7 +230,7 @@ def cached_values(cache: Any) -> list[object]:
     """Returns the results in an `lru_cache`. A bounded one also gives its keys and the types of its
     entries."""
     info, parts = cache.cache_info(), gc.get_referents(cache)
-    tables = [part for part in parts if type(part) is dict]
+    tables = [part for part in parts if type(part) is dict and part is not vars(cache)]
     if not info.currsize or not tables:
         return []
     table = tables[-1]  # A bounded cache lists its entries first.
