@@ -318,13 +318,13 @@ def test_a_run_is_continued_once_and_a_param_changes_only_between_attempts(resum
     assert len(resumed.runs) == 1
 
 
-def test_a_run_that_is_resumed_by_its_id_goes_back_only_at_its_first_new_step(resumed):
+def test_a_run_that_is_resumed_by_its_id_keeps_its_points(resumed):
     resumed.relay.servers.ask = ask = Mock(return_value={"run": old_run()})
     resumed.call("runs/get", "GET", run_id="old")
     points = [point(1, 10, model_id="m"), point(3, model_id="m"), point(4)]
     resumed.call("runs/log-batch", run_id="old", metrics=points)
     resumed.relay.close()
-    assert [x["step"] for x in ask.call_args.args[2]["metrics"] if REPLACES_FIELD in x] == [3]
+    assert ask.call_args.args[2]["metrics"] == points
     lines = (resumed.folder / "metrics").read_bytes().splitlines()
     assert [each.step for _, each in StreamReader().points(lines)] == [3, 4]
 

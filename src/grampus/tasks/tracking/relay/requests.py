@@ -319,7 +319,7 @@ class TaskRelay(WorkflowRelay):
         if route == "metrics/get-history":
             self._mirror.note_read(fields.get("run_id", ""), fields["metric_key"])
         if route == "runs/get" and self._checkpoints:
-            self._inherit(answer["run"], {})
+            self._inherit(answer["run"], {}, rewinds=False)
         self._mirror.copy(method, route, fields, answer)
         return answer
 
@@ -358,7 +358,7 @@ class TaskRelay(WorkflowRelay):
         id, old_tags = run["info"]["run_id"], read_pairs(run["data"]["tags"])
         with suppress(OSError):
             print(f"grampus: continuing the MLflow run {id} of an earlier attempt", file=sys.stderr)
-        self._inherit(run, fields)
+        self._inherit(run, fields, rewinds=True)
         cleared = {name: "" for name in (INTERRUPTED_TAG, LEFT_OPEN_TAG) if name in old_tags}
         # MLflow's own tags say who has started the run, and from which code.
         given = [
@@ -372,14 +372,17 @@ class TaskRelay(WorkflowRelay):
         self.servers.ask("POST", f"{_API}runs/update", {"run_id": id, "status": "RUNNING"})
         return self.servers.ask("GET", f"{_API}runs/get?{urlencode({'run_id': id})}", {})
 
-    def _inherit(self, run: Fields, fields: Fields) -> None:
-        """Lets this attempt replace what earlier ones have logged to a run of this task."""
+    def _inherit(self, run: Fields, fields: Fields, *, rewinds: bool) -> None:
+        """Lets this attempt replace the params that earlier ones have logged to a run of this
+        task. A run that the user's code resumes by its ID keeps all its points, as in MLflow."""
         id = run["info"]["run_id"]
         if not self._mirror.knows(id):
             # Params such as the path of the checkpoint differ between attempts.
             self._mirror.adopt(run | {"data": run.get("data", {}) | {"params": []}}, fields)
             if self._mirror.knows(id):
-                self._earlier[id] = EarlierValues(run, self._writer.warn, self._has_checkpoint)
+                self._earlier[id] = EarlierValues(
+                    run, self._writer.warn, self._has_checkpoint, rewinds=rewinds
+                )
 
     def upload(self, target: str, file: IO[bytes]) -> None:
         if (path := self._mirror.file_of(unquote(target.removeprefix(ARTIFACT_ROUTE)))) is None:

@@ -138,10 +138,15 @@ class EarlierValues:
     """What earlier attempts have logged to a run."""
 
     def __init__(
-        self, run: Fields, warn: Callable[[str], None], has_checkpoint: bool = True
+        self,
+        run: Fields,
+        warn: Callable[[str], None],
+        has_checkpoint: bool = True,
+        *,
+        rewinds: bool = True,
     ) -> None:
         data = run.get("data", {})
-        self._warn = warn
+        self._warn, self._rewinds = warn, rewinds
         #: Without one, the same training has to start over.
         self._has_checkpoint = has_checkpoint
         self._last_points = {point["key"]: point for point in data.get("metrics", ())}
@@ -212,7 +217,7 @@ class EarlierValues:
     def _mark_point(self, point: Fields) -> Fields:
         name, step = point["key"], _step(point)
         self._has_advanced |= step > _step(self._last_points.get(name, point))
-        if self.is_repeat(point):
+        if self.is_repeat(point) or not self._rewinds:
             return point
         follows_zero = step == 1 and name in self._logged_metrics
         self._logged_metrics.add(name)
