@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from grampus import ids
 from grampus.domain.definition.python_calls import MODULE_PART
+from grampus.domain.definition.workflow_module import first_module, with_workflow_module
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.validation.locations import Locations, with_location
 from grampus.domain.validation.service import as_in_file, as_in_task
@@ -414,6 +415,7 @@ def _read_python(
     found = [
         msgspec.structs.replace(
             _of_traced(each),
+            workflow=with_workflow_module(each.workflow, location.name),
             roots=roots,
             reads=tuple(reads),
             declared_in=declaring_files(each.functions.values(), declared),
@@ -444,9 +446,11 @@ def _with_names(
 
 
 def _calls(workflow: Workflow, module: str) -> bool:
-    """Returns True if a task of `workflow` is a function of `module`."""
-    actions = [task.action for task in workflow.tasks]
-    return any(isinstance(a, Python) and a.call.startswith(f"{module}:") for a in actions)
+    """Returns True if a task of `workflow` imports `module` first."""
+    return any(
+        isinstance(task.action, Python) and first_module(task.action.call, task.env) == module
+        for task in workflow.tasks
+    )
 
 
 def _of_traced(traced: Traced) -> _Declaration:
@@ -491,7 +495,8 @@ def _load_function(flow: object) -> tuple[Loaded, list[WorkflowFunction]]:
     location = locate_module(path, project.module_roots if project else None)
     depth = 0 if module == "__main__" else module.count(".")
     folder = path.parents[depth + (1 if path.name == "__init__.py" else 0)]
-    workflow = _rename_main(traced.workflow)
+    home = location.name if module == "__main__" else module
+    workflow = with_workflow_module(_rename_main(traced.workflow), home)
     read = msgspec.structs.replace(_of_traced(traced), workflow=workflow)
     if project:
         root = location.root if module == "__main__" else folder

@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
+from grampus.domain.definition.workflow_module import WORKFLOW_MODULE
 from grampus.domain.templates.references import STRICT, WARN, refuse
 from grampus.domain.templates.template import is_template, may_contain
 from grampus.domain.workflow import Python, Score, Shell
@@ -131,6 +132,10 @@ class Host:
 
     def import_module(self, action: Python) -> None:
         """Precedes `inputs`, which would otherwise import libraries ahead of the module's code."""
+        if WORKFLOW_MODULE in self.spec.task.env:
+            from grampus.tasks.startup.workflow_import import import_workflow
+
+            import_workflow(self.spec.task.env)
         python.load(action.call, None)
 
     def function(self, action: Python) -> Callable[..., Any]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from types import FrameType
 
+from grampus.domain.definition.workflow_module import WORKFLOW_MODULE
 from grampus.tasks.changes.objects import is_users_file
 from grampus.tasks.spec import Spec
 from grampus.tasks.tracebacks.missing_paths import explain_missing_path
@@ -22,6 +23,19 @@ def advice_on(error: BaseException, spec: Spec) -> str:
         (explain_missing_path(error) if has_own_copy else "")
         + _on_missing_variable(error, frames, spec)
         + _on_changed_global(frames, spec)
+        + _on_workflow_import(frames, spec)
+    )
+
+
+def _on_workflow_import(frames: list[FrameType], spec: Spec) -> str:
+    module = spec.task.env.get(WORKFLOW_MODULE)
+    tops = (each.f_globals for each in frames if each.f_code.co_name == "<module>")
+    if module is None or all(each.get("__name__") != module for each in tops):
+        return ""
+    return (
+        f"grampus: each task first imports `{module}`, the workflow's module, so that what it sets"
+        " reaches the task. Add a missing package to `requires`. Move what only your own machine"
+        ' should run below `if __name__ == "__main__":`, or into the workflow function\n'
     )
 
 

@@ -11,11 +11,13 @@ from contextlib import contextmanager
 from typing import Any
 
 from grampus.domain.definition.import_path import import_path
+from grampus.domain.definition.workflow_module import first_module
 from grampus.system.syscalls import memfd_create
 from grampus.tasks.cache import import_tracer
 from grampus.tasks.cache.stamps import stamp, version
 from grampus.tasks.failure import one_line
 from grampus.tasks.startup.libraries import SHARED, package_of
+from grampus.tasks.startup.workflow_import import import_workflow
 from grampus.worker.warm_pool.import_watch import ImportWatch, file_state
 from grampus.worker.warm_pool.library_files import LibraryFiles, is_library_importing
 from grampus.worker.warm_pool.reseeding import keep_torch_seed
@@ -36,7 +38,9 @@ class ModuleImport:
 
     @property
     def setting(self) -> object:
-        return getattr(sys.modules.get(self._module), "GRAMPUS_WARM", None)
+        modules = map(sys.modules.get, (first_module(self._module, os.environ), self._module))
+        of_workflow, own = (getattr(each, "GRAMPUS_WARM", None) for each in modules)
+        return False if of_workflow is False else own
 
     def run(self) -> str:
         """Returns why attempts cannot share the module, or "". If the import fails, the user sees
@@ -46,6 +50,7 @@ class ModuleImport:
         folder, tracer = os.getcwd(), import_tracer.start()
         try:
             with self._capturing(1), self._capturing(2), self.watch.watching():
+                import_workflow(os.environ)
                 importlib.import_module(self._module)
         except BaseException as error:
             traceback.print_exc()

@@ -11,6 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.domain.definition.import_path import IMPORT_PATH
+from grampus.domain.definition.workflow_module import first_module
 from grampus.domain.workflow import Python
 from grampus.tasks.launch import Plan, Process
 from grampus.tasks.startup.import_check import ImportReport
@@ -42,12 +43,13 @@ class ImportReports:
         to the variables of `process`. Raises OSError."""
         task = plan.task
         assert isinstance(task.action, Python)
-        found = find_imports(bundle, task.action.call, task.env.get(IMPORT_PATH, "."))
+        first = first_module(task.action.call, task.env)
+        found = find_imports(bundle, task.action.call, task.env.get(IMPORT_PATH, "."), first)
         if found is None:
             return None, ""
         imports, report, obstacle = found.imports, None, ""
         if found.needs_check:
-            path = self._path_of((bundle, task.action.call.partition(":")[0], imports))
+            path = self._path_of((bundle, first, task.action.call.partition(":")[0], imports))
             report = _read(path)
             if report is not None and report.conflict:
                 obstacle = f"its module {report.conflict} before it imports a library"

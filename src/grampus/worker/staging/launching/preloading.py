@@ -44,11 +44,13 @@ class SourceImports(NamedTuple):
 
 
 @lru_cache(maxsize=1024)
-def find_imports(bundle: str, call: str, folders: str = ".") -> SourceImports | None:
+def find_imports(
+    bundle: str, call: str, folders: str = ".", first: str = ""
+) -> SourceImports | None:
     """Returns what to import for the function `module:name`, or None if its module opts out.
-    `folders` is the task's import path."""
+    `folders` is the task's import path, and `first` a module that it imports before its own."""
     module, _, name = call.partition(":")
-    reader = _read_module(bundle, module, folders)
+    reader = _read_module(bundle, (first or module, module), folders)
     if reader is None or reader.is_cold:
         return None
     in_function = reader.leading_imports.get((module, name), ())
@@ -65,12 +67,13 @@ def find_imports(bundle: str, call: str, folders: str = ".") -> SourceImports | 
 
 
 @lru_cache(maxsize=64)
-def _read_module(bundle: str, module: str, folders: str) -> _Reader | None:
+def _read_module(bundle: str, modules: tuple[str, ...], folders: str) -> _Reader | None:
     if is_team_path(bundle) and any(name.startswith("/") for name in folders.split(":")):
         return None  # The team may not see what the worker finds there.
     reader = _Reader([Path(bundle, name) for name in folders.split(":")])
     try:
-        reader.follow(module)
+        for module in dict.fromkeys(modules):
+            reader.follow(module)
     except (OSError, SyntaxError, ValueError, RecursionError, MemoryError):
         return None  # The attempt reports it.
     return reader

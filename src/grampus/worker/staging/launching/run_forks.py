@@ -11,6 +11,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from grampus.domain.definition.import_path import IMPORT_PATH
+from grampus.domain.definition.workflow_module import first_module
 from grampus.domain.workflow import Python
 from grampus.tasks.launch import Plan, Process
 from grampus.worker.process.warden_messages import WarmLibraries
@@ -30,7 +31,7 @@ def run_libraries(
     # Before `format: 3`, it matters for an exit handler whether the function imports its library.
     call = task.action.call if is_format_3 else task.action.call.partition(":")[0]
     folders = task.env.get(IMPORT_PATH, ".")
-    if (found := find_imports(bundle, call, folders)) is None:
+    if (found := find_imports(bundle, call, folders, first_module(call, task.env))) is None:
         return None
     # A check would need a cold start after every edit.
     imports = found.leading if found.needs_check else found.imports

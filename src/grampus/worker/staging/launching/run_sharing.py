@@ -11,6 +11,7 @@ import msgspec
 
 from grampus.domain.datasets.versions import Change
 from grampus.domain.definition.polling import poll_interval
+from grampus.domain.definition.workflow_module import first_module
 from grampus.domain.flow.elements import PARAM_INPUT
 from grampus.domain.process_use import ProcessUse
 from grampus.domain.templates.references import ITEM
@@ -84,7 +85,7 @@ class RunSharing:
             key=key,
             run=invocation.run,
             label=invocation.task,
-            module=staged.function.partition(":")[0],
+            module=first_module(staged.function, task.env),
             folder=staged.folder,
             path=path,
             datasets=_datasets_of(task, invocation, run),
