@@ -136,6 +136,17 @@ def test_two_users_share_a_notebook_and_nothing_else(tmp_path: Path, browser: Br
         assert statuses(tab, f"{workbench}api/contents") - {404} == {403}
         assert statuses(tab, f"{node.url}/api/v1/notes") - {404} == {401}
 
+        ben.cli("service", "apply", str(ground.write("pay.yaml", SERVICE.format("hr_pay"))))
+        admin.service("hr_pay").wait(PATIENCE)
+        assert tab.goto(service.url).ok
+        assert statuses(tab, f"{gateway}/services/hr_pay/") == {404}
+        cleo = User(ground, node.url, browser, "cleo", "viewer *")
+        assert cleo.page.goto(service.url).status == 403
+        assert "private window" in cleo.page.content()
+        private = browser.new_context().new_page()
+        assert private.goto(cleo.cli("service", "open", "etl_page", "--no-browser")).ok
+        assert private.evaluate("async () => (await fetch('/services/hr_pay/')).status") == 401
+
         admin.secrets.put("db", "the password of etl", workflows="etl_*")
         with anna.client() as client:
             client.notes.put("home/anna/b.ipynb", with_secret(SECRET))

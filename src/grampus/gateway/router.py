@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from functools import partial
 from types import MappingProxyType
 from typing import NamedTuple
@@ -42,6 +42,7 @@ from grampus.gateway.core.credentials import (
     Keys,
     OwnToken,
     check_origin,
+    is_private,
 )
 from grampus.gateway.core.forwarded import Sender, TrustedProxies
 from grampus.gateway.core.inference import answer_inference, is_probe, unknown_model
@@ -237,6 +238,10 @@ class GatewayRouter:
         elif caller.is_editor and place.interpreter and headers.upgrade:
             # An editor can learn that its kernel is ready before this gateway does.
             return replace(unavailable("This kernel is not responding"), is_passing=True)
+        if caller.login and request.may_repeat and self._shares_origin(service):
+            for scope in {each.view.scope for each in group.replicas} - {""}:
+                if refusal := admission.refuse_page(service, scope, self._reached(headers, sender)):
+                    return refusal
         lines = b"Host: %b\r\n%b%b%b" % (
             peer.host.encode("latin-1"), headers.for_service,
             admission.visitor_lines(caller, service), sender.lines,
@@ -265,6 +270,17 @@ class GatewayRouter:
         is_for_writes = not caller.login or not request.may_repeat
         headers.kept = KeptPlan(target, place, place.prefix + b"/", plan, until, is_for_writes)
         return plan
+
+    def _shares_origin(self, service: str) -> bool:
+        return not (self._site.has_own_host(service) or is_private(service))
+
+    def _reached(self, headers: Headers, sender: Sender) -> Iterator[str]:
+        """Yields the services that a browser's cookies open at the origin that they share."""
+        now, is_secure = self._clock.now(), sender.scheme == "https"
+        for name in filter(self._shares_origin, sorted({*self._wanted, *self.endpoints.services})):
+            found = self._credentials.identify(name, None, "", headers.cookies, now, is_secure)
+            if isinstance(found, Caller) and found.may_open(name):
+                yield name
 
     def _refuse_base(self, request: Request, sender: Sender) -> Answer | None:
         path, site = request.target.partition(b"?")[0].decode("latin-1"), self._site

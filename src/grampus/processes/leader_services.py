@@ -36,8 +36,9 @@ from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.workers.kept_attempts import advice_on_kept
 from grampus.ledger.runs.queries.workers.worker_sessions import slots_of_ended
+from grampus.ledger.services.queries.page_scopes import list_scoped_endpoints
 from grampus.ledger.services.queries.requests import list_retiring
-from grampus.ledger.services.queries.services import list_endpoints, list_wanted
+from grampus.ledger.services.queries.services import list_wanted
 from grampus.ledger.services.queries.views import EndpointView, ScaledService
 from grampus.processes.gateway import ServerGateway
 from grampus.processes.ledger_connections import LedgerConnections
@@ -564,7 +565,7 @@ class LeaderServices:
         return re.sub(r"//(0\.0\.0\.0|\[::\])(?=:)", f"//{self._config.name}", self._api.url)
 
     async def _list_endpoints(self) -> list[EndpointView]:
-        return await self._connections.run_readers.query(list_endpoints)
+        return await self._connections.run_readers.query(list_scoped_endpoints)
 
     async def _list_wanted(self) -> dict[str, int | ScaledService | None]:
         return await self._connections.run_readers.query(list_wanted)

@@ -85,6 +85,31 @@ async def at_host(ground: Ground, host: str, request: str) -> Received:
 
 
 @looped_within(20)
+async def test_a_teams_page_is_refused_to_a_browser_that_opens_other_teams_services() -> None:
+    async with gateway() as ground:
+        await ground.add(page := Service("etl_page"), Service("etl_api"), scope="etl_*")
+        ground.set_site(site())
+        get = "GET /services/etl_page/"
+        assert (await ground.ask(f"{get}\n{as_('root')}")).status == 200
+        await ground.add(Service("hr_pay"), scope="etl_*")
+        own, other = [
+            cookie_from(await ground.ask(link(name, HALVES["root"].id)))
+            for name in ("etl_page", "hr_pay")
+        ]
+        both = f"{own}; {other.removeprefix('Cookie: ')}"
+        for cookies, status in [(as_("root"), 403), (both, 403), (as_("viewer"), 200), (own, 200)]:
+            answer = await ground.ask(f"{get}\n{cookies}")
+            assert (answer.status, b"service_domain" in answer.body) == (status, status == 403)
+        assert len(page.requests) == 3
+        posted = await ground.ask(f"POST /services/etl_page/\n{as_('root')}\nOrigin: http://gate:1")
+        assert posted.status == 200
+        ground.set_site(site(service_domain="apps.test"))
+        host = "etl_page.apps.test"
+        own = cookie_from(await at_host(ground, host, link("etl_page", HALVES["root"].id)))
+        assert (await at_host(ground, host, f"{get}\n{own}")).status == 200
+
+
+@looped_within(20)
 async def test_each_role_opens_the_services_within_its_pattern() -> None:
     async with gateway() as ground:
         own, other = Service("etl_page"), Service("hr_page")

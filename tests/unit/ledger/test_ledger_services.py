@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from grampus.domain.run import AttemptState
+from grampus.ledger.access.commands import AddPerson
 from grampus.ledger.runs.commands import Retain
 from grampus.ledger.runs.events import EndpointChanged
 from grampus.ledger.services import reconcile
@@ -17,6 +18,7 @@ from grampus.ledger.services.commands import (
     ScaleService,
     StopService,
 )
+from grampus.ledger.services.queries.page_scopes import list_scoped_endpoints
 from grampus.ledger.services.queries.services import list_endpoints, list_wanted
 from grampus.ledger.services.queries.story import read_service_story
 from tests.support.worlds.runs_book import refused
@@ -337,6 +339,23 @@ def test_a_late_report_of_an_ended_attempt_changes_nothing() -> None:
     (key,) = book.live
     older = ReportHealth(book.at, *key, 0, False, 1, "h:1", "")
     assert (book.do(older), book.events, len(book.keys())) == ("done", [], 1)
+
+
+@pytest.mark.parametrize(
+    ("pattern", "is_earlier", "expected"), [("w*", 0, "w*"), ("w*", 1, ""), ("*", 0, "")]
+)
+def test_gateways_learn_the_team_of_a_replica(pattern, is_earlier, expected) -> None:
+    book = ServiceBook(workers=1)
+    book.apply()
+    book.settle()
+    assert [each.scope for each in list_scoped_endpoints(book.queries)] == [""]
+    book.do(AddPerson(book.at, "anna"))
+    book.ledger.database.execute(
+        "INSERT INTO version_scope (workflow, version, pattern, user, has_all_keys)"
+        " VALUES ('web', 1, ?, 'anna', ?)",
+        (pattern, is_earlier),
+    )
+    assert [each.scope for each in list_scoped_endpoints(book.queries)] == [expected]
 
 
 def test_the_key_of_a_replica_says_where_it_is() -> None:

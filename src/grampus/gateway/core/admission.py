@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from grampus.auth.tickets import OF_NODE, TICKET_LIFE_MS, make_ticket
-from grampus.domain.access.roles import ADMIN, Role, role_on
+from grampus.domain.access.roles import ADMIN, Role, covers, role_on
 from grampus.domain.service import WORKBENCH
 from grampus.gateway.core.answers import Answer
 from grampus.gateway.core.credentials import Caller
@@ -37,6 +39,21 @@ def refuse_service(caller: Caller, service: str) -> Answer | None:
         f"If it exists, an admin can let you in: {grant} guest --for {service}`.",
     )
     return Answer(404, f"There is no service {service} that you may open", lines)
+
+
+def refuse_page(service: str, scope: str, reached: Iterable[str]) -> Answer | None:
+    """Returns the answer to a browser that must not load a page at the origin of all services, or
+    None. The authors of `scope` write its scripts, and the browser's logins open `reached`."""
+    other = next((name for name in reached if not covers(scope, name)), None)
+    if other is None:
+        return None
+    lines = (
+        f"The authors of {scope} write its pages, whose scripts could use your login for {other},"
+        " because all services share one address.",
+        f"Run `grampus service open {service} --no-browser`, and open that link in a private"
+        " window. Or ask an admin to set `service_domain`, which gives each its own address.",
+    )
+    return Answer(403, f"{service} can't be opened safely in this browser", lines)
 
 
 def refuse_port(caller: Caller, view: EndpointView | None) -> Answer | None:

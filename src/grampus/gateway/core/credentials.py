@@ -112,7 +112,7 @@ class Caller(NamedTuple):
             )  # Nobody finds it in a list. See `admission.refuse_port`.
         if self.service not in (None, service):
             return False
-        if self.token and not self.is_editor and _is_private(service):
+        if self.token and not self.is_editor and is_private(service):
             return False
         if any(overlap(pattern, service) for pattern in self.barred):
             return False
@@ -140,7 +140,7 @@ class OwnToken(NamedTuple):
     text: str
 
 
-def _is_private(service: str) -> bool:
+def is_private(service: str) -> bool:
     """Returns True for the Workbench and opened ports, which run code as their visitor."""
     return "." in service or service.startswith(OPENED_PORT)
 
