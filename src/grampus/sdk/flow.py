@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from msgspec.structs import replace
 
+from grampus.domain.definition.workflow_module import WORKFLOW_MODULE
 from grampus.domain.param_inference import infer
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.scalars.suggestions import few_suggestions
@@ -55,6 +56,7 @@ from grampus.sdk.tracing.trace import Place, Trace, current_trace, display_path
 from grampus.sdk.tracing.trace import Traced as Traced  # Programs import it from this module.
 from grampus.system.project_root import find_root
 from grampus.tasks.cache.hints import watch_function
+from grampus.tasks.guard import is_guarded
 from grampus.tasks.signatures.annotations import annotations_of, resolved
 from grampus.tasks.signatures.arguments import as_json
 
@@ -335,6 +337,7 @@ class WorkflowFunction(HasTarget):
         from grampus.sdk.tracing.frozen_values.watching import GraphEffects
         from grampus.sdk.tracing.observing import hooks
 
+        _refuse_during_import(self._declared_at[0])
         trace = Trace(self.source.parent, hooks, GraphEffects(self.__wrapped__))
         place = (display_path(str(self.source)), self.__wrapped__.__code__.co_firstlineno)
         trace.reader.places[""] = place
@@ -435,6 +438,19 @@ class WorkflowFunction(HasTarget):
 
 
 watch_function(WorkflowFunction)
+
+
+def _refuse_during_import(module: str) -> None:
+    """A script that runs its workflow on import would do so again in each task, without end."""
+    is_importing = getattr(
+        getattr(sys.modules.get(module), "__spec__", None), "_initializing", False
+    )
+    is_in_task = "GRAMPUS_TASK" in os.environ or WORKFLOW_MODULE in os.environ
+    if is_importing and is_in_task and is_guarded():
+        raise UsageError(
+            f"`{module}` publishes or runs its workflow when it is imported, and each task imports"
+            ' it. Move those lines below `if __name__ == "__main__":`'
+        )
 
 
 def _running_statement() -> tuple[str, int]:

@@ -92,6 +92,11 @@ def test_only_the_module_of_a_task_with_other_packages_may_fail_to_import(user):
     assert "first imports `flow`" in "".join(x.text for x in user.client.logs(ended, failed))
 
 
+def test_a_script_does_not_run_its_workflow_again_in_each_task(user):
+    flow = f"{FLOW}if 'GRAMPUS_TASK' in os.environ: NAME.local()"
+    assert "__main__" in run(user, "unguarded", "steps.look(1)", flow=flow).reason
+
+
 UNSEEN = """
 import functools, numpy as np
 from grampus import task, workflow
