@@ -154,7 +154,7 @@ class Connect:
             name: before.get(name) if given.get(name) is None else given[name]
             for name in CONNECTION_OPTIONS
         }
-        #: Is called with each new transport, also that of a client.
+        #: Is called with each new transport, including those of clients.
         self.on_transport: Callable[[Transport], None] = lambda transport: None
 
     def __call__(self) -> Client:

@@ -203,7 +203,7 @@ async def connect_command(
 
 
 async def _is_unchanged(request: Request, caller: Caller) -> bool:
-    """After any change of rights, the client has to connect again, and is checked anew."""
+    """After any change of rights, the client has to reconnect, and is checked again."""
     try:
         return bool(await request.app.state.authenticator.authenticate(request.scope) == caller)
     except GrampusError:
