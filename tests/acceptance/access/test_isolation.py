@@ -397,10 +397,12 @@ def test_folders_that_programs_cannot_list_are_a_health_condition(teams):
 
 
 @pytest.mark.parametrize("folder", ["TOP", "TOP/etl"])
-def test_a_pattern_finds_its_files_or_warns(teams, folder):
-    run = teams.run_task(python={"call": "glob:glob", "args": {"pathname": f"{folder}/*"}})
-    is_empty = not teams.client.result(run, "t")
-    assert ["can't list" in text for text in warnings_of(teams, run)] == [True] * is_empty
+def test_a_pattern_finds_its_files_or_fails(teams, folder):
+    call = {"call": "glob:glob", "args": {"pathname": f"{folder}/*"}}
+    if folder == "TOP" and not teams.has_mounts:
+        assert "can't list" in teams.client.run(teams.run_task("FAILED", python=call)).reason
+    else:
+        assert teams.client.result(teams.run_task(python=call), "t")
 
 
 def test_files_metrics_and_checkpoints_are_kept(teams):

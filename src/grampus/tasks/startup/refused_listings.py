@@ -1,4 +1,4 @@
-"""Warns a task that lists a folder above a closed one, which Landlock can't allow.
+"""Fails a task that lists a folder above a closed one, which Landlock can't allow.
 
 `glob` and `os.walk` hide the system's error, so the task would take the folder for empty.
 """
@@ -12,7 +12,7 @@ from contextlib import suppress
 from functools import cache
 from typing import Any
 
-from grampus.tasks.reports.run_warnings import warn
+from grampus.tasks.reports.run_warnings import report_loss
 
 
 @cache  # Python can't remove a hook.
@@ -25,7 +25,7 @@ def watch_listings(listed: str) -> None:
             return
         with suppress(OSError, TypeError, ValueError):  # Such as for a file descriptor.
             if (folder := os.path.realpath(os.fsdecode(arguments[0] or "."))) in folders:
-                warn(
+                report_loss(
                     f"it can't list {folder} on this worker, because it contains a restricted"
                     " folder, so a pattern such as *.csv finds nothing there. Keep shared files"
                     " in a subfolder"
