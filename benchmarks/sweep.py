@@ -5,7 +5,7 @@
 Each work runs at a tenth of its size and in full, on a new node with four slots, and takes turns
 with its peer. Its input is made before the clock starts. Processor time covers the command, the
 node and its tasks, without the node's idle load. If the last column is far above 10, the work
-grows faster than its input. The works are in `sweep_works`; `polars_steps` needs Polars.
+grows faster than its input. The works are in `sweep_works`. They need Polars and scikit-learn.
 
 Other benchmarks time `deploy` (`deploy`), `model score` (`scoring`), the calls of a dynamic
 workflow (`dynamic`), and keys, locks and registrations (`kv_api`).

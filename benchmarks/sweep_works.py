@@ -48,8 +48,8 @@ class Place(NamedTuple):
         for number in range(count):
             self.write(f"in/{number // 200}/{number}.txt", os.urandom(500).hex())
 
-    def write_large_file(self, megabytes: int, name: str = "large") -> None:
-        self.run(f"mkdir -p in && head -c {megabytes}MB /dev/urandom > in/{name}")
+    def write_large_file(self, megabytes: int) -> None:
+        self.run(f"mkdir -p in && head -c {megabytes}MB /dev/urandom > in/large")
 
 
 class Commands(NamedTuple):
@@ -103,11 +103,21 @@ def get_large(place: Place, megabytes: int) -> Commands:
     return Commands(f"grampus dataset get {place.name} out", "cp -r in copy")
 
 
+#: Such a model contains its training data.
+_MAKE_MODEL = """
+import joblib, numpy, sklearn.neighbors
+rows = numpy.random.default_rng().random(({rows}, 10))
+model = sklearn.neighbors.KNeighborsRegressor(algorithm="brute").fit(rows[:, 1:].copy(), rows[:, 0])
+joblib.dump(model, "in/model.joblib")
+"""
+
+
 @work(500, "MB", "cp and sync")
 def model_add(place: Place, megabytes: int) -> Commands:
-    place.write_large_file(megabytes, "model.onnx")
-    add = f"grampus model add {place.name} in/model.onnx"
-    return Commands(add, "cp -r in copy && sync copy/model.onnx")
+    place.write("make.py", _MAKE_MODEL.format(rows=megabytes * 10**6 // 80))
+    place.run("mkdir in && python make.py")
+    add = f"grampus model add {place.name} in/model.joblib"
+    return Commands(add, "cp -r in copy && sync copy/model.joblib")
 
 
 @work(500, "MB", "cp")
@@ -162,6 +172,15 @@ def passed_file(place: Place, megabytes: int) -> Commands:
     """One task returns a `Path`, and the next one reads the file."""
     place.write_large_file(megabytes)
     return _flow_and_script(place, _MAKE_FILE.format(folder=place.folder), "check(make())")
+
+
+@work(500, "MB", "tar and sync")
+def snapshot(place: Place, megabytes: int) -> Commands:
+    """Every round backs up the same dataset."""
+    if place.name == "round0":
+        place.run(put_large(place, megabytes).grampus)
+    place.write_large_file(megabytes)
+    return Commands("grampus cluster snapshot all.tar", "tar cf copy.tar in && sync copy.tar")
 
 
 @work(5_000, "files", "cp")
