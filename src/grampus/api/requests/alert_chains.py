@@ -63,7 +63,9 @@ def with_chains(propose: ProposeCommands, reads: RunReaders, clock: Clock) -> Pr
 
     async def propose_with_chain(*commands: AnyCommand) -> list[object]:
         sender, at = _read_sender(), clock.now()
-        chain = None if sender == "" else await reads.query(find_requesting_chain, sender, at)
+        # A named sender's chain is found by its key. Any other has to be searched.
+        query = reads.query if sender is None else reads.query_on_loop
+        chain = None if sender == "" else await query(find_requesting_chain, sender, at)
         if chain is None or not chain.names:
             return await propose(*commands)
         wrapped: list[AnyCommand] = []
