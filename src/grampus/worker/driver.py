@@ -456,6 +456,8 @@ class Worker:
                 batch, self._inbox = self._inbox, []
                 for instruction in self._core.step(self._clock.now(), batch):
                     self._executor.execute(instruction, self._core)
+                if not self._inbox:
+                    self._executor.prepare_attempts(self._core)
                 if self._core.attempts.live:
                     self._had_attempts = True
         except StorageFailed as error:

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from grampus.clock import Clock
-from grampus.protocol import Health, Message, Reports, Synced
+from grampus.protocol import Health, Invocation, Message, Reports, Synced
 from grampus.system.deadline_timer import DeadlineTimer
 from grampus.worker.core.instructions import (
     CheckEndpoint,
@@ -68,6 +68,7 @@ class InstructionExecutor:
         self._send = send
         self._reregister = reregister
         self._timer = DeadlineTimer(on_timer)
+        self._unprepared: dict[int, Invocation] = {}
 
     def execute(self, instruction: Instruction, core: WorkerCore) -> None:
         """Executes an instruction of `core`. Raises StorageFailed if the journal cannot be
@@ -80,7 +81,7 @@ class InstructionExecutor:
             case SetTimer(after):
                 self._timer.set(None if after is None else after / 1000)
             case Prepare(n, invocation):
-                self._staged.prepare(core.attempts.live[n].record, invocation)
+                self._unprepared[n] = invocation
             case LaunchAttempt(n):
                 request = self._staged.launch(n)
                 if request is not None:
@@ -90,6 +91,7 @@ class InstructionExecutor:
                     return  # All changes are sent again when it has an address.
                 self._send(self._complete(message))
             case Drop(n):
+                self._unprepared.pop(n, None)
                 self._staged.drop(n)
                 self._health_checks.cancel(n)
                 self._relay.remove(n)
@@ -111,6 +113,13 @@ class InstructionExecutor:
                 self._reregister("the warden is replaced")
             case LogLine(level, text):
                 log.log(logging.WARNING if level == "warning" else logging.INFO, "%s", text)
+
+    def prepare_attempts(self, core: WorkerCore) -> None:
+        """Executes the `Prepare` instructions so far. Call it when the core has no input left: by
+        then, the attempts that have just ended have given back their folders."""
+        unprepared, self._unprepared = self._unprepared, {}
+        for n, invocation in unprepared.items():
+            self._staged.prepare(core.attempts.live[n].record, invocation)
 
     def _end_attempt(self, request: End, after: int) -> None:
         """Sends the request after this many ms. If this process dies before, the next one sends it.
