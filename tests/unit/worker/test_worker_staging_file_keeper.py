@@ -22,6 +22,7 @@ from grampus.worker.core.journal_state import FolderRecord
 from grampus.worker.process.file_tree import mark_unmodified
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging import file_keeper
+from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.left_files import find_dangling, judge
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from tests.support.samples.checkouts import write_files
@@ -43,6 +44,7 @@ class Attempt:
         self.tracking = Mock()
         self.tracking.held_folder.return_value = str(self.held)
         self.tracking.scratch_folder.return_value = str(top / "scratch")
+        self.tracking.records_of.return_value = top / "records"
 
     def packs(self, *outcomes):
         self.staged.keeps_files = True
@@ -345,3 +347,12 @@ def test_a_result_that_points_into_scratch_is_still_a_loss(attempt):
     write_files(attempt.top, {"code/grampus.yaml": "scratch: [model.pt]"})
     attempt.staged.source = str(attempt.top / "code")
     assert attempt.end(as_json(str(attempt.folder / "model.pt")), result_is_read=True).broken
+
+
+def test_a_lost_job_is_held_with_what_it_wrote_above_its_folder(tmp_path):
+    write_files(tmp_path / "7.job/a", {"b/7/log": "", "b/models/m": "", "top": ""})
+    tracking, folder = AttemptTracking(tmp_path), str(tmp_path / "7.job/a/b/7")
+    tracking.hold_lost("r/job.1", FolderRecord(folder, is_job=True), has_secrets=False)
+    held = Path(tracking.held_folder("r/job.1"))
+    names = {str(each.relative_to(held)) for each in held.rglob("*") if each.is_file()}
+    assert names == {"log", "_parent/models/m", "_parent/_parent/top"}

@@ -41,6 +41,8 @@ def shared_process(
         invocation.workflow,
         invocation.version,
         invocation.bundle,
+        invocation.upstream_changes,
+        invocation.doubtful_paths,
         task.action.call.partition(":")[0],
         sorted(invocation.secrets.items()),
         made.secret_files,

@@ -23,7 +23,7 @@ from grampus.domain.run import EXPIRED_FILES, Value, describe_expired
 from grampus.domain.templates.references import FILES_INPUT
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.summary import summarize
-from grampus.domain.training.job_files import JOB_TASK, max_kept
+from grampus.domain.training.job_files import JOB_TASK, PARENT, max_kept
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
 from grampus.domain.training.outcome import Summary
 from grampus.domain.training.unlisted_files import UNLISTED
@@ -42,6 +42,7 @@ from grampus.tasks.tracking.file_archive import (
     MAX_BYTES,
     MAX_FILES,
     Extra,
+    FolderChanges,
     LeftOut,
     Packed,
     Source,
@@ -56,6 +57,7 @@ from grampus.worker.process.isolation.walls import is_within
 from grampus.worker.staging.bundles import unpack_archive
 from grampus.worker.staging.job_files import JobFiles
 from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob
+from grampus.worker.staging.work_folders import entries_beside
 from grampus.worker.teams.folders import TeamFolders
 from grampus.worker.teams.reach import as_seen
 from grampus.worker.teams.view import TeamView
@@ -196,6 +198,10 @@ class AttemptTracking:
             with suppress(OSError):
                 os.makedirs(os.path.dirname(held := self.held_folder(stem)), 0o700, exist_ok=True)
                 os.rename(folder.path, held)
+                for entry in list(entries_beside(folder.path)):
+                    above = os.path.relpath(os.path.dirname(entry), folder.path)
+                    os.makedirs(target := f"{held}/{above.replace('..', PARENT)}", exist_ok=True)
+                    os.rename(entry, f"{target}/{os.path.basename(entry)}")
 
     def recorded_folder(self, stem: str) -> str:
         """Returns the working directory from which an attempt keeps files; "" if its `cwd` is not
@@ -229,11 +235,12 @@ class AttemptTracking:
         bundle: str,
         unlisted: Sequence[Extra] = (),
         has_failed: bool = False,
+        changes: FolderChanges | None = None,
     ) -> tuple[str | None, int, Packed]:
         """Stores the files of an ended attempt as a blob of this machine. Returns its hash, or None
         without files, its size and its contents. Raises OSError and DecodeError."""
         root = self.records_of(stem)
-        sources = self._sources(stem) if self.keeps_files(stem) or not unlisted else []
+        sources = self._sources(stem) if self.keeps_files(stem) or not (unlisted or changes) else []
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
         inherited = str(self.folder_of(stem) / _EARLIER)
         patterns = [pattern for source in sources for pattern in source.patterns]
@@ -243,11 +250,10 @@ class AttemptTracking:
         path.unlink(missing_ok=True)  # One that an earlier process has left may be a blob.
         try:
             with open(path, "wb") as archive:
-                packed = pack(
-                    [earlier, *sources], archive, masks, blobs.require_spare, extras, unlisted
-                )
+                room = blobs.require_spare
+                packed = pack([earlier, *sources], archive, masks, room, extras, unlisted, changes)
             packed.left_out.extend(too_large)
-            if not packed.kept:
+            if not (packed.kept or packed.changes):
                 return None, 0, packed
             size = path.stat().st_size
             if not sources:

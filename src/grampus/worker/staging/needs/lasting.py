@@ -25,6 +25,7 @@ from grampus.worker.staging.booked.checkpoint_sync import (
     describe_suspects,
     sync_checkpoints,
 )
+from grampus.worker.staging.handover.placing import load_record
 from grampus.worker.staging.needs.code import read_bundle, unpack
 from grampus.worker.staging.needs.need import Deadline, Need
 
@@ -92,7 +93,11 @@ class Datasets(Need):
         if self._has_deployed_files():
             await read_bundle(self)
         held, fetch = stores.tracking.held_folder(staged.stem), partial(self.fetch, deadline)
-        await stores.datasets.lend(staged, staged.source or None, held, fetch, on_progress)
+        source, inherited = (
+            staged.source or None,
+            load_record(stores.tracking.records_of(staged.stem)),
+        )
+        await stores.datasets.lend(staged, source, held, fetch, on_progress, inherited)
         if staged.checkpoints and (writes := write_folders(plan(self.invocation.spec).task)):
             from grampus.worker.datasets import unsaved_writes
 

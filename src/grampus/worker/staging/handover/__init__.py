@@ -1,0 +1,1 @@
+"""Starts an attempt in the folder as the tasks before it left it, and finds its own changes."""
