@@ -14,7 +14,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from grampus.domain.credential_files import find_credentials
+from grampus.domain.credential_files import find_credentials, is_hidden
 from grampus.domain.validation.locations import Locations, with_location
 from grampus.domain.workflow import Python, Workflow
 from grampus.errors import Problem
@@ -71,6 +71,8 @@ class SourceFiles:
         #: Paths that are likely to be needed, with their base folder and the field that names them.
         self._likely: dict[tuple[str, Path], str] = {}
         self._too_large: set[str] = set()
+        #: The folders that its code names, and whose files stay here.
+        self.unsent_folders: set[str] = set()
         #: The names that each module defines, as far as they were read; None if it cannot be said.
         self.defined_names: dict[Path, set[str] | None] = {}
         #: The texts that may be paths, each with its base folder, and the files of `include`.
@@ -100,8 +102,8 @@ class SourceFiles:
             self.missing.append(with_location(Problem(message, field=field), self._places))
 
     def refuse_unsent(self, workflow: Workflow) -> None:
-        """Adds a problem for each path that tasks or their code name, and that isn't sent. Call it
-        when all files are added."""
+        """Looks for the paths that tasks or their code name, and that aren't sent. Call it when all
+        files are added."""
         files = self.sent() | self._already_packed
         sent = {
             Path(os.path.abspath(path))
@@ -116,18 +118,27 @@ class SourceFiles:
             # The declaration and its imports only run here.
             named = {base / text for text, base in self._named}
             modules = [path for path in modules if path in named]
-        self._refuse(unsent, self._named, modules, ".grampusignore, or in a project's `exclude`")
+        exclusion = ".grampusignore, or in a project's `exclude`"
+        self._refuse(workflow, unsent, self._named, modules, exclusion)
 
     def _refuse(
         self,
+        workflow: Workflow,
         unsent: UnsentPaths,
         named: Iterable[tuple[str, Path]],
         modules: Collection[Path],
         exclusion: str,
     ) -> None:
+        def is_refused(text: str, name: str) -> bool:
+            """Tools skip a missing hidden file in silence, and nothing watches a service."""
+            if is_hidden(name) or text in self._too_large or workflow.service is not None:
+                return True
+            self.unsent_folders.update(unsent.folders_for(text, name))
+            return False
+
         found: dict[str, Problem] = {}
         for text, base in named:
-            if name := unsent.find(text, base):
+            if (name := unsent.find(text, base)) and is_refused(text, name):
                 message = f"a task names {describe_unsent(name, exclusion)}"
                 if text in self._too_large:
                     message = f"{text} is not sent to workers: {_NO_ROOM}. If tasks don't read it,"
@@ -142,7 +153,9 @@ class SourceFiles:
                 if not name or is_at_publish(module, line):
                     continue
                 path = Path(os.path.abspath(self.folder / name))
-                if not any(path.is_relative_to(x) or x.is_relative_to(path) for x in included):
+                if any(path.is_relative_to(x) or x.is_relative_to(path) for x in included):
+                    continue
+                if is_refused(text, name):
                     message = f"the code names {describe_unsent(name, exclusion)}"
                     found.setdefault(name, Problem(message, display_path(str(module)), line))
         self.problems += [each for each in found.values() if each not in self.problems]
