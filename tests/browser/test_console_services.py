@@ -10,7 +10,6 @@ import httpx
 import pytest
 from playwright.sync_api import Route, expect
 
-from grampus.domain.service import confirmation_advice, rejection_actions
 from grampus.server.preflight.rules import refuse
 from tests.browser.conftest import Site, Tabs
 from tests.browser.made_up_api import answer_with, read
@@ -226,7 +225,7 @@ def test_long_ids_and_output_names_of_records_stay_in_their_place(
 
 
 def rejection(reason: str) -> dict[str, object]:
-    return {"rejected": reason, "actions": rejection_actions("churn", reason, "")}
+    return {"rejected": reason, "actions": ["retry", "finish"]}
 
 
 def test_a_held_version_shows_its_findings_and_examples(
@@ -240,7 +239,7 @@ def test_a_held_version_shows_its_findings_and_examples(
     }  # fmt: skip
     page = tabs.new()
     for path, fields in {
-        "services/churn": {"preflight": findings, **rejection(confirmation_advice("churn"))},
+        "services/churn": {"preflight": findings, **rejection("it differs")},
         "services/churn/records": {"differences": [example, example | {"revision": 9}]},
     }.items():
         answer_with(page, path, read(site, path) | fields)
@@ -250,8 +249,9 @@ def test_a_held_version_shows_its_findings_and_examples(
     expect(panel.get_by_role("cell")).to_have_text(["order-17", MARKUP, "stays", "leaves"])
     expect(page.get_by_role("button", name="Serve anyway")).to_be_visible()
 
-    broken = rejection(refuse("churn", "it returned NaN").reason + ". More words follow")
+    broken = rejection(refuse("churn", "it returned NaN").reason) | {"actions": ["retry"]}
     answer_with(page, "services/churn", read(site, "services/churn") | broken)
     page.reload()
     expect(page.locator(".alert")).to_contain_text("it returned NaN")
-    expect(page.get_by_role("button", name="Serve anyway")).to_be_visible()
+    expect(page.get_by_role("button", name="Retry update")).to_be_visible()
+    expect(page.get_by_role("button", name="Serve anyway")).to_have_count(0)

@@ -594,13 +594,19 @@ export interface components {
             cluster: string;
             commit: number;
             conditions: components["schemas"]["ConditionAnswer"][];
+            /** @default  */
+            growth_advice: string;
             held_back: string[];
             history: string;
+            /** @default false */
+            is_node: boolean;
             last_backup?: string | null;
             leader: string | null;
             led: number;
             lost_files?: number | null;
             members: components["schemas"]["MemberAnswer"][];
+            /** @default false */
+            needs_key_backup: boolean;
             scarce_files?: number | null;
             server: string;
             term: number;
@@ -637,6 +643,7 @@ export interface components {
             version: number | null;
         };
         ConditionAnswer: {
+            action?: components["schemas"]["UserActionAnswer"] | null;
             cause: string;
             kind: string;
             remedy: string;
@@ -2597,6 +2604,7 @@ export interface components {
             status: "ok";
         };
         ReasonAnswer: {
+            action?: components["schemas"]["UserActionAnswer"] | null;
             /** @enum {string} */
             code: "workflow-paused" | "queue-limit" | "overlap" | "run-paused" | "cancelling" | "run-timeout" | "late" | "event" | "run-finished" | "deadlock" | "retry-left" | "upstream" | "deciding" | "handler" | "cleanup" | "retry-due" | "looking" | "approval" | "run-waits" | "no-worker" | "worker-old" | "worker-troubled" | "worker-silent" | "worker-draining" | "other-worker" | "too-big" | "no-service" | "secrets-locked" | "environment" | "pool-full" | "quota" | "no-free-slot" | "drivers-full" | "suspended" | "keeps-process" | "call" | "no-room" | "behind-others" | "unkillable" | "storage" | "sub-run" | "given-ahead" | "elements" | "starting" | "ending" | "not-answering" | "running" | "task-finished" | "no-master" | "stopping";
             names: string[];
@@ -2700,9 +2708,15 @@ export interface components {
         ReplicaState: "STARTING" | "READY" | "UNHEALTHY" | "MOVING" | "STOPPING";
         RerunPlanAnswer: {
             add: string[];
+            /** @default false */
+            can_keep_results: boolean;
+            /** @default  */
+            cause: string;
             /** @default [] */
             dependents: components["schemas"]["DependentRun"][];
             dynamic: boolean;
+            /** @default  */
+            later_run: string;
             /** @default [] */
             notes: string[];
             obstacle: string | null;
@@ -4075,6 +4089,12 @@ export interface components {
             gpu_memory: number;
             memory: number;
             memory_limit: number;
+        };
+        UserActionAnswer: {
+            /** @enum {string} */
+            kind: "retry-run" | "stop-cleanup" | "declare-lost" | "drain-worker" | "show-ticks" | "repair-dates" | "trust-clock";
+            subject: string;
+            task: string;
         };
         UserAnswer: {
             /** Format: date-time */

@@ -6,7 +6,7 @@ import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { count, number } from "../parts/text"
 import { useChange } from "../parts/use_change"
-import { Notes, withoutFlags } from "../rerun/plan"
+import { Notes } from "../rerun/plan"
 import { usePlan } from "../rerun/use_plan"
 import { localTime } from "../workflow/facts"
 import { useBackfill } from "./backfill_start"
@@ -70,7 +70,7 @@ export function OutdatedDialog({ schedule, range, onClose }: OutdatedProps) {
       {question && <p role="alert">{question}</p>}
       {question && <Option label="Repair them anyway" is={confirmed} set={setConfirmed} />}
       <Option label="Don't run anything, just mark them as current" is={accepts} set={setAccepts} />
-      {plan.data?.obstacle && <p role="alert">{withoutFlags(plan.data.obstacle)}</p>}
+      {plan.data?.obstacle && <p role="alert">{plan.data.obstacle}</p>}
       <ProblemText error={accepts ? (accept.error ?? plan.error) : backfill.error} />
       <DialogButtons
         action={accepts ? "Mark as current" : `Run ${count(dates.length, "date")}`}

@@ -1,6 +1,5 @@
 import type { Cluster } from "../api/types"
 import { Command } from "../parts/command"
-import { isNode } from "./present"
 import "./grow.css"
 
 /** What it means that a server is alone, and the commands that make a cluster of it. */
@@ -26,7 +25,7 @@ export function Grow({ cluster }: { cluster: Cluster }) {
           </p>
           <Command text="pip install . ./raft" />
         </li>
-        {isNode(cluster) && (
+        {cluster.is_node && (
           <li>
             <p>
               Stop this node, and start its data folder as the first server. It keeps all runs. A

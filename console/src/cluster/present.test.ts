@@ -3,7 +3,6 @@ import type { Cluster, HealthCondition, Member, Worker } from "../api/types"
 import {
   adviceToShow,
   describeLag,
-  isNode,
   majority,
   markOf,
   sentence,
@@ -41,6 +40,9 @@ const cluster = (members: Member[], fields: Partial<Cluster> = {}): Cluster => (
   members,
   can_lose: 1,
   advice: [],
+  growth_advice: "",
+  is_node: false,
+  needs_key_backup: false,
   conditions: [],
   apply_version: 2,
   held_back: [],
@@ -63,16 +65,11 @@ test("a learner does not count for the majority, a lost voter does", () => {
   expect(majority(cluster(members))).toEqual({ votes: [true, true, true, false], needed: 3 })
 })
 
-test("only the node of grampus up has to be founded", () => {
-  const advice = ["Running as a single node. Start it with: grampus server start --init"]
-  expect(isNode(cluster([member("s1")], { advice }))).toBe(true)
-  expect(isNode(cluster([member("s1")]))).toBe(false)
-})
-
 test("a lone server shows all advice but that on adding servers", () => {
   const held = "work is held after a restore (3): grampus cluster held"
-  const advice = ["Let two more servers join: grampus server start --join HOST:PORT", held]
-  expect(adviceToShow(cluster([member("s1")], { advice }))).toEqual([held])
+  const growth_advice = "Let two more servers join"
+  const advice = [growth_advice, held]
+  expect(adviceToShow(cluster([member("s1")], { advice, growth_advice }))).toEqual([held])
   expect(adviceToShow(cluster(three, { advice }))).toEqual(advice)
 })
 

@@ -31,7 +31,7 @@ const answers = ({ role, state }: Member) =>
 /** As "The cluster can lose 1 of 3 servers". */
 export function sentence(cluster: Cluster): string {
   if (isAlone(cluster))
-    return isNode(cluster) ? "Running as a single node" : "Running as a single server"
+    return cluster.is_node ? "Running as a single node" : "Running as a single server"
   if (cluster.leader === null) return "No leader: the cluster can't accept changes"
   if (cluster.can_lose === null) return `${cluster.leader} is the leader`
   if (cluster.can_lose < 0) return "Quorum lost: the cluster can't accept changes"
@@ -43,16 +43,12 @@ export function sentence(cluster: Cluster): string {
 
 export const isAlone = ({ members }: Cluster): boolean => members.length === 1
 
-/** True for the node of `grampus up`, which has to become a server before others can join. */
-export const isNode = (cluster: Cluster): boolean =>
-  isAlone(cluster) && cluster.advice.some((text) => text.includes("--init"))
-
 /** The advice without what the page explains elsewhere: its conditions, and how to add servers. */
 export function adviceToShow(cluster: Cluster): string[] {
   const causes = cluster.conditions.map(({ cause }) => cause.replace(/;.*/s, "").toLowerCase())
   return cluster.advice
     .filter((text) => !causes.some((cause) => text.toLowerCase().startsWith(cause)))
-    .filter((text) => !(isAlone(cluster) && text.includes("grampus server start")))
+    .filter((text) => text !== cluster.growth_advice)
 }
 
 /** The voters in the order of their names, and how many of them writes need. */

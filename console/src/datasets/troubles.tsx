@@ -5,7 +5,6 @@ import { useRead } from "../api/queries"
 import { workflowOf } from "../api/rights"
 import type { DataNode, DatasetGraph, Run } from "../api/types"
 import { OutdatedDialog } from "../calendar/outdated_dialog"
-import { withButtons } from "../parts/advice"
 import { count } from "../parts/text"
 import { NextAction, useNewestVersion } from "../rerun/rerun"
 import { datasetPath, href, runPath, workflowPath } from "../routes/hash"
@@ -88,7 +87,7 @@ function Failed({ name, trouble }: TroubleProps) {
         <b>{task ? `${trouble.writer}/${task}` : trouble.writer}</b> failed{date && ` for ${date}`}
         {isRejected ? ", so the new data wasn't published." : "."}
       </p>
-      {run && <pre>{run.failure?.error || withButtons(run.reason)}</pre>}
+      {run && <pre>{run.failure?.error || run.reason}</pre>}
       <div className="buttons">
         {run?.state === "FAILED" && <Retry run={run} />}
         <a className="button" href={href(runPath(trouble.run))}>

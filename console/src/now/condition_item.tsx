@@ -1,8 +1,8 @@
 import { Fragment } from "react"
 import type { HealthCondition } from "../api/types"
 import { splitCommands } from "../cluster/present"
-import { withButtons } from "../parts/advice"
 import { Ago } from "../parts/live"
+import { UserActionButton } from "../parts/user_action"
 import { Mark } from "../states/mark"
 import { capitalized, titleOf } from "./present_health"
 import "./trouble_item.css"
@@ -21,7 +21,7 @@ export function ConditionItem({ condition }: { condition: HealthCondition }) {
         </h2>
         <p>{condition.cause}</p>
         <p>
-          {splitCommands(capitalized(withButtons(condition.remedy))).map((part, index) =>
+          {splitCommands(capitalized(condition.remedy)).map((part, index) =>
             part.isCommand ? (
               <code key={index}>{part.text}</code>
             ) : (
@@ -30,6 +30,11 @@ export function ConditionItem({ condition }: { condition: HealthCondition }) {
           )}
         </p>
       </div>
+      {condition.action && (
+        <div className="buttons">
+          <UserActionButton action={condition.action} />
+        </div>
+      )}
     </article>
   )
 }

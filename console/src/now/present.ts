@@ -12,7 +12,6 @@ import type {
   RunBrief,
   WorkflowSummary,
 } from "../api/types"
-import { withButtons } from "../parts/advice"
 import { count } from "../parts/text"
 import { moment, ms } from "../parts/time"
 import { headline, type Named } from "./present_health"
@@ -126,7 +125,7 @@ export function explainWait(run: Run, explanation: Explanation | undefined, now:
   const isBlocked = reason !== undefined && NEEDS_PERSON.has(reason.code)
   return {
     run,
-    why: withButtons(reason?.text ?? run.reason).replace(/^the run is queued: /, ""),
+    why: reason?.text ?? run.reason,
     isBlocked,
     isStuck: isBlocked && now - ms(run.created) > MAX_PATIENCE_MS,
   }

@@ -1,5 +1,4 @@
 import { memo } from "react"
-import { withButtons } from "../parts/advice"
 import { Ago } from "../parts/live"
 import { RunChart } from "../parts/run_chart"
 import { NextAction } from "../rerun/rerun"
@@ -40,7 +39,7 @@ export const TroubleItem = memo(function TroubleItem({ trouble, dates }: Trouble
           {task ? <b>{task}</b> : "The run"} {describeFailure(failing, Date.now())}
         </p>
         {detail && <p className="quiet cut-text">{detail}</p>}
-        <pre className="trouble-item-error">{run.failure?.error || withButtons(run.reason)}</pre>
+        <pre className="trouble-item-error">{run.failure?.error || run.reason}</pre>
         <div className="buttons">
           {run.workflow !== name ? (
             // A run can't be retried once its workflow has been renamed.

@@ -4,10 +4,10 @@ import { usePages } from "../api/pages"
 import { CALM_MS, useRead } from "../api/queries"
 import { toServerTime } from "../api/server_time"
 import type { ScheduleAnswer, UpcomingTicks } from "../api/types"
-import { ActionButton } from "../parts/action_button"
 import { useListKeys } from "../parts/list_keys"
 import { ProblemText } from "../parts/problem_text"
 import { count } from "../parts/text"
+import { TrustClock } from "../parts/user_action"
 import { useWidth } from "../parts/width"
 import { Backfills } from "../schedules/backfills"
 import { ScheduleRow } from "../schedules/schedule_row"
@@ -134,12 +134,7 @@ function Held({ reason }: { reason: string }) {
         schedules will resume automatically.
       </p>
       <div className="buttons">
-        <ActionButton
-          needs={["admin"]}
-          label="The clock is right"
-          name="so that schedules start runs again"
-          path={address(["schedules:trust-clock"])}
-        />
+        <TrustClock />
       </div>
     </section>
   )

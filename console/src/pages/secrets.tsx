@@ -14,9 +14,6 @@ import { SecretForm } from "../secrets/secret_form"
 import { Variables } from "../secrets/variables"
 import "./secrets.css"
 
-/** The cluster gives this advice while nobody has its backup key. */
-const BACKUP_ADVICE = /cluster snapshot FILE, which also writes FILE\.key/
-
 /** Secrets, connections and variables, and what keeps them readable. No secret is ever shown. */
 export function SecretsPage() {
   useTitle("Secrets")
@@ -38,7 +35,7 @@ export function SecretsPage() {
   }
   const all = [...secrets.data.items, ...connections.data.items, ...(variables.data?.items ?? [])]
   const locked = all.filter((item) => item.locked).length
-  const needsBackup = cluster.data?.advice.some((text) => BACKUP_ADVICE.test(text))
+  const needsBackup = cluster.data?.needs_key_backup
   const close = () => setAdding(null)
   return (
     <main className="page">

@@ -2,7 +2,7 @@ import { useMemo } from "react"
 import { address } from "../api/http"
 import { LIVE_MS, useRead } from "../api/queries"
 import type { Cluster, LiveAttemptList, ServiceList, Worker, WorkerList } from "../api/types"
-import { isNode, workerHealth } from "../cluster/present"
+import { workerHealth } from "../cluster/present"
 import { useListKeys } from "../parts/list_keys"
 import { Ago } from "../parts/live"
 import { ProblemText } from "../parts/problem_text"
@@ -24,7 +24,7 @@ export function WorkersPage() {
   const workers = useRead<WorkerList>(address(["workers"]), { every: LIVE_MS })
   const attempts = useRead<LiveAttemptList>(address(["attempts"]), { every: LIVE_MS })
   const cluster = useRead<Cluster>(address(["cluster"]))
-  const canRemove = cluster.data !== undefined && !isNode(cluster.data)
+  const canRemove = cluster.data !== undefined && !cluster.data.is_node
   const { live, ended } = order(workers.data?.items ?? [])
   const { data: services } = useRead<ServiceList>(
     live.some(({ endpoints }) => endpoints > 0) ? address(["services"], { all: true }) : null,

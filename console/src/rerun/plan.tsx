@@ -1,7 +1,6 @@
 import { Fragment, type ReactNode } from "react"
 import { useMayAs } from "../api/me"
 import type { RerunPlan } from "../api/types"
-import { withButtons } from "../parts/advice"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { count, number } from "../parts/text"
@@ -45,30 +44,24 @@ export function Notes({ notes = [] }: { notes: string[] | undefined }) {
   return (
     <>
       {notes.map((text) => (
-        <p key={text}>{withButtons(text)}</p>
+        <p key={text}>{text}</p>
       ))}
     </>
   )
 }
 
-/** Why it may replace newer data. The link stands in for the advice for the command line. */
-export function Warnings({ warnings = [] }: { warnings: string[] | undefined }) {
+/** Warns that a retry may replace the data of this later run. */
+export function LaterRun({ id }: { id: string }) {
   return (
-    <>
-      {warnings.map((text) => {
-        const [warning = "", run] = text.split(" To see it: grampus run show ")
-        return (
-          <div key={text} className="plan-warning" role="alert">
-            <p>{warning.charAt(0).toUpperCase() + warning.slice(1).replaceAll("`", "")}</p>
-            {run && (
-              <a className="button" href={href(runPath(run))}>
-                View the later run
-              </a>
-            )}
-          </div>
-        )
-      })}
-    </>
+    <div className="plan-warning" role="alert">
+      <p>
+        The later run {id} has succeeded for the same date or group, and this retry may replace its
+        data.
+      </p>
+      <a className="button" href={href(runPath(id))}>
+        View the later run
+      </a>
+    </div>
   )
 }
 
@@ -144,7 +137,7 @@ export function PlanDialog(props: PlanDialogProps) {
       <Dependents {...props.dependents} />
       {obstacle && (
         <div className="plan-obstacle" role="alert">
-          <p>{withoutFlags(obstacle)}</p>
+          <p>{obstacle}</p>
           {add.length > 0 && (
             <button type="button" className="button" onClick={() => props.onAdd(add)}>
               Also run {add.length > 3 ? count(add.length, "task") : add.join(", ")}
@@ -162,10 +155,3 @@ export function PlanDialog(props: PlanDialogProps) {
     </Dialog>
   )
 }
-
-/** Removes the advice for the command line, because the dialog has controls for that. */
-export const withoutFlags = (text: string): string =>
-  text
-    .split(". ")
-    .filter((sentence, index) => index === 0 || !/ --(from |task |keep-results$)/.test(sentence))
-    .join(". ")

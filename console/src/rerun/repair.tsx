@@ -2,7 +2,7 @@ import { useState } from "react"
 import { Choice, Input, useBackfill } from "../calendar/backfill_start"
 import { count } from "../parts/text"
 import { localTime } from "../workflow/facts"
-import { Notes, PlanDialog, Steps, withoutFlags } from "./plan"
+import { Notes, PlanDialog, Steps } from "./plan"
 
 const DATES_NAMED = 3
 const WITHOUT_RUN = { skip: "Skip them", run: "Run all their tasks" }
@@ -48,7 +48,7 @@ export function RepairDialog({ workflow, schedules, tasks, ticks, onClose }: Rep
         isChosen: body.dependents,
         onChange: (dependents) => change({ dependents }),
       }}
-      obstacle={plan.data?.obstacle}
+      obstacle={groups.find(({ action }) => action === "stop")?.reason ?? plan.data?.obstacle}
       add={[...new Set(groups.flatMap(({ add }) => add))]}
       onAdd={(more) => change({ tasks: [...body.tasks, ...more] })}
       error={backfill.error}
@@ -88,7 +88,7 @@ export function RepairDialog({ workflow, schedules, tasks, ticks, onClose }: Rep
             <b>
               {ACTIONS[group.action]}: {count(group.count, "date")}
             </b>{" "}
-            {group.reason && `(${withoutFlags(group.reason)})`}
+            {group.reason && `(${group.reason})`}
           </p>
           <p className="quiet">
             {group.ticks.slice(0, DATES_NAMED).map(localTime).join(", ")}

@@ -10,10 +10,8 @@ import { RunAgain } from "../parts/run_again"
 import { useChange } from "../parts/use_change"
 import { go, href, runPath } from "../routes/hash"
 import { selectionText } from "./picks"
-import { Notes, PlanDialog, Steps, Warnings } from "./plan"
+import { LaterRun, Notes, PlanDialog, Steps } from "./plan"
 import { usePlan } from "./use_plan"
-
-const KEEP_ADVICE = "--keep-results"
 
 /** Returns the version that a new run would use, or undefined while it is being read. */
 export function useNewestVersion(run: Run, isNeeded = true): number | undefined {
@@ -79,7 +77,7 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
       workflow={run.workflow}
       isPlanning={plan.isPending}
       dependents={{ runs: plan.data?.dependents, isChosen: dependents, onChange: setDependents }}
-      obstacle={plan.data?.obstacle}
+      obstacle={plan.data?.cause || plan.data?.obstacle}
       add={plan.data?.add ?? []}
       onAdd={(more) => setSelected([...selected, ...more])}
       error={start.error ?? plan.error}
@@ -88,7 +86,7 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
       onStart={() => start.mutate()}
       onClose={onClose}
     >
-      <Warnings warnings={plan.data?.warnings} />
+      {plan.data?.later_run && <LaterRun id={plan.data.later_run} />}
       <p>
         {inPlace
           ? `This run continues with version ${version}. Tasks that run again lose their results.`
@@ -106,7 +104,7 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
           Use the newest code instead of version {run.version}
         </label>
       )}
-      {!inPlace && (keepsResults || plan.data?.obstacle?.includes(KEEP_ADVICE)) && (
+      {!inPlace && (keepsResults || plan.data?.can_keep_results) && (
         <label className="start-form-null">
           <input
             type="checkbox"

@@ -1,8 +1,9 @@
 import { useState } from "react"
-import { cancelTask, declareLost } from "../api/changes"
+import { cancelTask } from "../api/changes"
 import type { Attempt, Run, Task } from "../api/types"
 import { count } from "../parts/text"
 import { took } from "../parts/time"
+import { DeclareLost } from "../parts/user_action"
 import { RetryFailed } from "../rerun/failed_elements"
 import { RerunButton } from "../rerun/rerun"
 import { href, outputPath } from "../routes/hash"
@@ -215,17 +216,7 @@ function TaskInspector(props: InspectorProps) {
           now={now}
         />
       )}
-      {silent && (
-        <Again
-          workflow={run.workflow}
-          text="Retry on another worker…"
-          title={`Abandon ${task.name} on ${silent.worker}?`}
-          action="Retry"
-          change={() => declareLost(run.id, task.name)}
-        >
-          If the task is still running there, two copies run until {silent.worker} reconnects.
-        </Again>
-      )}
+      {silent && <DeclareLost workflow={run.workflow} run={run.id} task={task.name} />}
       {task.attempts.length > 1 && !otherMember && (
         <Attempts attempts={task.attempts} shown={attempt} onAttempt={onAttempt} />
       )}

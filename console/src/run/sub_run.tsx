@@ -2,7 +2,6 @@ import { address } from "../api/http"
 import { useMay } from "../api/me"
 import { CALM_MS, LIVE_MS, useRead } from "../api/queries"
 import type { Run } from "../api/types"
-import { withButtons } from "../parts/advice"
 import { ProblemText } from "../parts/problem_text"
 import { TaskCounts } from "../parts/task_counts"
 import { took, useNow } from "../parts/time"
@@ -36,7 +35,7 @@ export function SubRun({ id }: { id: string }) {
           <State state={shownState(run)} />
           {run.started && <span>{took(run.started, run.ended, now)}</span>}
           <TaskCounts run={run} />
-          {run.reason && <p>{withButtons(run.reason)}</p>}
+          {run.reason && <p>{run.reason}</p>}
         </>
       )}
     </section>

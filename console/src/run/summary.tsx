@@ -6,13 +6,13 @@ import { useRead } from "../api/queries"
 import { newRunId } from "../api/run_id"
 import type { Explanation, RerunPlan, Run, Workflow } from "../api/types"
 import { useKeys } from "../frame/keyboard"
-import { withButtons } from "../parts/advice"
 import { Confirm } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { retryPlan, retryText } from "../parts/run_again"
 import { count, number } from "../parts/text"
 import { took } from "../parts/time"
 import { useChange } from "../parts/use_change"
+import { UserActionButton } from "../parts/user_action"
 import { NextAction, RerunButton, RerunDialog, useNewestVersion, ViewRerun } from "../rerun/rerun"
 import { usePlan } from "../rerun/use_plan"
 import { go, href, runPath, workflowPath } from "../routes/hash"
@@ -94,7 +94,7 @@ function Progress({ run, tasks, now }: Pick<SummaryProps, "run" | "tasks" | "now
           The run {run.state === "SUCCEEDED" ? "succeeded" : `is ${word(run.state)}`}
           {run.started && ` after ${took(run.started, run.ended, now)}`}
         </h2>
-        <p>{[withButtons(run.reason), optional].filter(Boolean).join("; ")}</p>
+        <p>{[run.reason, optional].filter(Boolean).join("; ")}</p>
       </>
     )
   }
@@ -139,7 +139,8 @@ function Waiting({ run, state }: { run: Run; state: string }) {
       <h2>
         {task && !data?.reasons.length ? `${task.task} is waiting` : `The run is ${word(state)}`}
       </h2>
-      <p>{(reason && reasonText(reason)) || withButtons(run.reason) || "\u00a0"}</p>
+      <p>{(reason && reasonText(reason)) || run.reason || "\u00a0"}</p>
+      <UserActionButton action={reason?.action} workflow={run.workflow} />
     </>
   )
 }

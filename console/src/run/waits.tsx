@@ -1,8 +1,8 @@
 import { address } from "../api/http"
 import { useRead } from "../api/queries"
 import type { Explanation } from "../api/types"
-import { withButtons } from "../parts/advice"
 import { ProblemText } from "../parts/problem_text"
+import { UserActionButton } from "../parts/user_action"
 import "./waits.css"
 
 /** How often the reasons are read, in ms. */
@@ -10,7 +10,7 @@ export const EXPLAIN_MS = 3_000
 
 /** The page has a form for an approval, so it doesn't repeat the question or name a command. */
 export const reasonText = ({ code, text }: { code: string; text: string }): string =>
-  code === "approval" ? "Someone needs to approve or decline it." : withButtons(text)
+  code === "approval" ? "Someone needs to approve or decline it." : text
 
 /** Why a task does not run yet. The first reason is the decisive one. */
 export function Waits({ run, task }: { run: string; task: string }) {
@@ -24,8 +24,11 @@ export function Waits({ run, task }: { run: string; task: string }) {
       <ProblemText error={error} />
       {data && reasons.length === 0 && <p>Nothing is blocking it. It's about to start.</p>}
       <ul>
-        {reasons.map(({ code, text }, index) => (
-          <li key={`${code}${index}`}>{reasonText({ code, text })}</li>
+        {reasons.map(({ code, text, action }, index) => (
+          <li key={`${code}${index}`}>
+            {reasonText({ code, text })}{" "}
+            <UserActionButton action={action} workflow={data?.workflow ?? ""} />
+          </li>
         ))}
       </ul>
     </section>
@@ -43,6 +46,7 @@ export function ElementWaits({ run, task }: { run: string; task: string }) {
     <section className="waits">
       <h3>Why {element.task} is waiting</h3>
       <p>{reasonText(element.reasons[0])}</p>
+      <UserActionButton action={element.reasons[0].action} workflow={data?.workflow ?? ""} />
     </section>
   )
 }

@@ -1,5 +1,4 @@
 import type { Run } from "../api/types"
-import { withButtons } from "../parts/advice"
 import { href, runPath } from "../routes/hash"
 
 /** What a run lost, replaced or skipped. */
@@ -21,7 +20,7 @@ export function Warnings({ run: { id, warnings } }: { run: Run }) {
                 {": "}
               </>
             )}
-            {withButtons(text)}
+            {text}
           </li>
         ))}
       </ul>

@@ -2,7 +2,6 @@ import { useVirtualizer } from "@tanstack/react-virtual"
 import { Fragment, memo, type RefObject, useLayoutEffect, useRef, useState } from "react"
 import type { Run } from "../api/types"
 import { useKeys } from "../frame/keyboard"
-import { withButtons } from "../parts/advice"
 import { Ago, Took } from "../parts/live"
 import { TaskCounts } from "../parts/task_counts"
 import { useWidth } from "../parts/width"
@@ -181,7 +180,7 @@ const Row = memo(function Row({ run, top, isChosen }: RowProps) {
             <b>{run.failure.call || run.failure.task}</b> {run.failure.error}
           </>
         ) : (
-          withButtons(run.reason) || (run.warnings.length > 0 && warningCount(run.warnings.length))
+          run.reason || (run.warnings.length > 0 && warningCount(run.warnings.length))
         )}
       </span>
       <span className="right">

@@ -5,7 +5,7 @@ import { refresh, useRead } from "../api/queries"
 import type { Service, ServiceDetail } from "../api/types"
 import { RollBackAlias } from "../models/roll_back_alias"
 import { ActionButton } from "../parts/action_button"
-import { Dialog } from "../parts/dialog"
+import { Confirm, Dialog } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { useChange } from "../parts/use_change"
 import { go } from "../routes/hash"
@@ -105,19 +105,44 @@ export function AfterRejection({ service }: { service: Service }) {
           action: "Retry",
         }}
       />
-      {actions.includes("finish") && (
-        <ActionButton
-          needs={["operator", name]}
-          label="Serve anyway"
-          name={name}
-          path={address(["services", name, "update"])}
-          body={{ action: "finish" }}
-          confirm={{
-            title: `Serve ${service.model}?`,
-            text: "It receives all requests, without further checks.",
-            action: "Serve",
-          }}
-        />
+      {actions.includes("finish") && <ServeAnyway service={service} />}
+    </>
+  )
+}
+
+function ServeAnyway({ service: { name, model } }: { service: Service }) {
+  const [isAsking, setAsking] = useState(false)
+  const mayChange = useMayAs("operator", name)
+  const finish = () =>
+    send<Service>(address(["services", name, "update"]), { body: { action: "finish" } })
+  async function serve() {
+    try {
+      // If the live revision is on probation, the first request only ends that.
+      if ((await finish()).actions.includes("finish")) await finish()
+    } finally {
+      await refresh()
+    }
+  }
+  return (
+    <>
+      <button
+        type="button"
+        className="button"
+        aria-label={`Serve anyway ${name}`}
+        disabled={!mayChange}
+        onClick={() => setAsking(true)}
+      >
+        Serve anyway
+      </button>
+      {isAsking && (
+        <Confirm
+          title={`Serve ${model}?`}
+          action="Serve"
+          onClose={() => setAsking(false)}
+          onConfirm={serve}
+        >
+          <p>It receives all requests, without further checks.</p>
+        </Confirm>
       )}
     </>
   )

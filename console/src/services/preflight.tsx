@@ -13,9 +13,11 @@ import "./preflight.css"
 export function Preflight({ service }: { service: ServiceDetail }) {
   const me = useMe()
   const { name, version, model, preflight, rejected } = service
-  // During an upgrade, the findings are a part of the rejection.
-  const isCompared = [...preflight, rejected].some((text) => text.includes("disagrees with"))
-  if (preflight.length === 0 && !isCompared) return null
+  const mayRead = (preflight.length > 0 || rejected) && me && allows(me.grants, "author", name)
+  const path = mayRead ? address(["services", name, "records"], { limit: 1 }) : null
+  const records = useRead<RecordList>(path, { every: CALM_MS })
+  const examples = records.data?.differences.filter((each) => each.revision === version) ?? []
+  if (preflight.length === 0 && examples.length === 0) return null
   return (
     <section className="preflight" aria-label="Preflight">
       <h2>Preflight of {revisionName(version, model)}</h2>
@@ -26,9 +28,8 @@ export function Preflight({ service }: { service: ServiceDetail }) {
           </li>
         ))}
       </ul>
-      {isCompared && me && allows(me.grants, "author", name) && (
-        <Examples key={version} name={name} revision={version} />
-      )}
+      <Examples examples={examples} />
+      <ProblemText error={records.error} />
     </section>
   )
 }
@@ -37,12 +38,9 @@ function Sentence({ text }: { text: string }) {
   return <WithCode text={`${text.charAt(0).toUpperCase()}${text.slice(1)}.`} />
 }
 
-function Examples({ name, revision }: { name: string; revision: number }) {
-  const path = address(["services", name, "records"], { limit: 1 })
-  const { data, error } = useRead<RecordList>(path, { every: CALM_MS })
-  const examples = data?.differences.filter((each) => each.revision === revision) ?? []
+function Examples({ examples }: { examples: RecordList["differences"] }) {
   const [first] = examples
-  if (!first) return <ProblemText error={error} />
+  if (!first) return null
   return (
     <Table
       label="Requests with different answers"

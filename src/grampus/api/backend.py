@@ -489,6 +489,10 @@ class Vault(Protocol):
         """Returns what an administrator should do, as sentences."""
         ...
 
+    def needs_backup(self) -> bool:
+        """Returns True while nobody has a copy of the key that decrypts the secrets."""
+        ...
+
 
 class GatewayStatus(Struct, frozen=True):
     """The gateway of this server, through which services are reached."""

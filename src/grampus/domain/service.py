@@ -36,6 +36,9 @@ WORKBENCH = "grampus.workbench"
 OPENED_PORT = "_port-"
 #: States of a preflight: the version is being tried, or a user has finished its rollout by hand.
 PENDING, WAIVED = "pending", "waived"
+#: The leader's rejections that `finish` overrides: the version has failed a check, or it works but
+#: gives other answers. Each is an action, and then the state of the preflight.
+REJECT_FAILED, REJECT_DIFFERENT = OVERRIDABLE = "reject-failed", "reject-different"
 #: The action that ends a preflight in which no caller's request was replayed, or one was missed.
 ADMIT_UNTRIED = "admit-untried"
 #: The change of a service that has a preflight's findings, and what stands between them.
@@ -50,15 +53,8 @@ def holdout_workflow(model: str) -> str:
 
 
 def finish_command(name: str) -> str:
-    """Returns the command that overrides a rejection, if that rejection's reason names it."""
+    """Returns the command that overrides a rejection."""
     return f"`grampus service rollout {name} finish`"
-
-
-def rejection_actions(name: str, rejected: str, alias_rejected: str) -> list[str]:
-    """Returns the actions on a rollout that apply after a rejection, given its stored reasons."""
-    if finish_command(name) in rejected:
-        return ["retry", "finish"]
-    return ["retry"] if rejected or alias_rejected else []
 
 
 def retry_advice(name: str) -> str:

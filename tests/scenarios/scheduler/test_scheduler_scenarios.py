@@ -25,6 +25,7 @@ from typing import Any
 
 import pytest
 
+from grampus.cli.hints import with_hint
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.run import AttemptState
@@ -276,10 +277,10 @@ class Stage(World):
         assert standing is not None
         found = explain(self.scheduler, standing, self.now)
         self.lines.append(f"run {run} {found.state}")
-        self.lines += [f"  {reason.code}: {reason.text}" for reason in found.reasons]
+        self.lines += [f"  {reason.code}: {with_hint(reason)}" for reason in found.reasons]
         for each in found.tasks:
             self.lines.append(f"{each.task} {each.state}")
-            self.lines += [f"  {reason.code}: {reason.text}" for reason in each.reasons]
+            self.lines += [f"  {reason.code}: {with_hint(reason)}" for reason in each.reasons]
 
     def story(self, run: str, task: str | None = None) -> None:
         """Reads the story in pages of three lines."""

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from grampus.api.datasets.records import StoredRecords
 from grampus.cli.definitions import load_all
 from grampus.datasets.records.listing import Difference, Listing, Segment, without_orphans
-from grampus.domain.service import confirmation_advice
+from grampus.domain.service import REJECT_DIFFERENT, confirmation_advice
 from grampus.domain.workflow import Service, StepwiseUpdate
 from grampus.errors import InvalidInput
 from grampus.ledger.alerts.commands import AddAlertRule
@@ -81,7 +81,7 @@ def test_a_version_without_a_replay_gets_a_note(settings, why):
 def test_a_deliberate_change_takes_one_command_even_during_a_probation():
     book = Book(StepwiseUpdate(steps=(100,)))
     roll_out(book, 2, "admit")
-    roll_out(book, 3, "reject")
+    roll_out(book, 3, REJECT_DIFFERENT)
     assert book.service().probation == 1
     book.by_hand("finish")
     assert book.phases()[-1] == {3}
@@ -93,7 +93,7 @@ def test_a_deliberate_change_takes_one_command_even_during_a_probation():
 def test_a_rollback_serves_an_earlier_version_that_was_just_held_back():
     book = Book()
     roll_out(book, 2, "admit")
-    roll_out(book, 1, "reject")
+    roll_out(book, 1, REJECT_DIFFERENT)
     book.do(RollBackModelAlias(book.at, "m", "prod", 1, None, "ann"))
     assert book.phases()[-1] == {1}
 

@@ -3,9 +3,16 @@
 import msgspec
 import pytest
 
-from grampus.domain.service import finish_command
+from grampus.domain.service import (
+    REJECT_DIFFERENT,
+    REJECT_FAILED,
+    confirmation_advice,
+    finish_command,
+)
 from grampus.domain.workflow import Recording, Scaling, StepwiseUpdate
+from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.models.commands import RollBackModelAlias
+from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.services.commands import (
     ControlUpdate,
     EndProbation,
@@ -19,6 +26,8 @@ from grampus.ledger.services.commands import (
 from grampus.ledger.services.queries.preflights import list_live_models, list_preflights
 from grampus.ledger.services.queries.requests import list_retiring
 from grampus.ledger.services.queries.services import list_endpoints, list_updates
+from grampus.ledger.services.steps import overridable_rejection
+from grampus.ledger.versions import OLDEST_APPLIED, newest
 from tests.support.worlds.model_services_book import ModelServices
 from tests.support.worlds.runs_book import refused
 
@@ -76,7 +85,7 @@ def test_finishing_overrides_the_preflight(steps, is_rejected):
     book = Book(steps)
     book.set(2)
     book.settle()
-    reject = book.verdict("reject")
+    reject = book.verdict(REJECT_FAILED)
     if is_rejected:
         book.do(reject)
         assert book.phases() == [{1}]
@@ -91,8 +100,42 @@ def test_finishing_overrides_the_preflight(steps, is_rejected):
 def test_finishing_does_not_override_other_rejections():
     book = Book()
     book.set(2)
-    book.by_hand("reject")
+    book.settle()
+    book.do(book.verdict("reject"))
+    assert finish_command("web") in book.service().rejected
+    assert book.service().actions == ("retry",)
     refused(book.by_hand("finish"), "conflict")
+
+
+@pytest.mark.parametrize("kind", [REJECT_FAILED, REJECT_DIFFERENT])
+def test_a_rejection_needs_no_certain_words_to_be_overridden(kind):
+    book = Book()
+    book.set(2)
+    book.settle()
+    assert book.service().actions == ()
+    book.do(msgspec.structs.replace(book.verdict(kind), reason="no"))
+    assert book.service().actions == ("retry", "finish")
+    book.by_hand("finish")
+    assert (book.phases()[-1], book.service().actions) == ({2}, ())
+
+
+@pytest.mark.parametrize(
+    ("reason", "kind"),
+    [(finish_command("web"), REJECT_FAILED), (confirmation_advice("web"), REJECT_DIFFERENT),
+     (finish_command("other"), "")],
+)  # fmt: skip
+def test_a_rejection_keeps_its_kind_through_the_upgrade(reason, kind):
+    book = Book(version=OLDEST_APPLIED)
+    book.set(2)
+    book.settle()
+    assert isinstance(book.do(book.verdict(REJECT_FAILED)), Refusal)
+    book.do(msgspec.structs.replace(book.verdict("reject"), reason=f"it is bad. {reason}"))
+    database, actions = book.queries.database, ("retry", "finish") if kind else ("retry",)
+    assert overridable_rejection(database, "web", is_guarded=False) == kind
+    assert book.service().actions == actions
+    book.do(RaiseVersion(book.at, newest()))
+    assert overridable_rejection(database, "web", is_guarded=True) == kind
+    assert book.service().actions == actions
 
 
 @pytest.mark.parametrize(("gate", "served"), [(None, {2}), ("evaluate", {1})])
@@ -269,7 +312,7 @@ def test_finish_ends_a_probation_before_it_overrides_a_later_rejection():
     book.settle()
     book.set(3)
     book.settle()
-    book.do(book.verdict("reject"))
+    book.do(book.verdict(REJECT_FAILED))
     book.settle()
     for expected in (2, 3):
         book.by_hand("finish")

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from grampus.cli.hints import with_hint
 from grampus.domain.definition.until import until_time
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.workflow import Shell, Task, Wait, Workflow
@@ -77,7 +78,7 @@ def test_a_wait_that_a_doubted_clock_holds_back_says_so() -> None:
     assert len(explain(world.scheduler, status, world.now, doubt).tasks[0].reasons) == 1
     _, held = explain(world.scheduler, status, world.now + 5 * HOUR, doubt).tasks[0].reasons
     assert doubt in held.text
-    assert held.text.endswith("grampus schedule trust-clock")
+    assert with_hint(held).endswith(". If the clock is right: grampus schedule trust-clock")
 
 
 def test_a_condition_is_asked_before_the_wait() -> None:

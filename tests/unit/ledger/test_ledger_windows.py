@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from grampus.cli.hints import with_hint
 from grampus.domain.workflow import Param, Schedule, StartWorkflow, Task
 from grampus.ledger.runs.commands import DeleteRun
 from grampus.ledger.runs.queries.windows import find_window
@@ -111,6 +112,6 @@ def test_after_a_retry_of_a_sub_run_each_run_names_the_retry_that_is_left(has_en
     for run in runs:
         (reason,) = read_advice(world.queries(), run, world.state(run))
         assert reason.code == "retry-left"
-        assert reason.text.endswith(f"to continue: grampus run retry {outer}")
+        assert with_hint(reason).endswith(f". To continue: grampus run retry {outer}")
     world.retry(outer)
     assert [world.advice(run) for run in runs] == [[], [], []]

@@ -43,11 +43,8 @@ class Edits:
         if not edited:
             return None
         results = "their results" if edited[1:] else "its result"
-        text = (
-            f"the code of {', '.join(edited)} has changed, but the retry would reuse {results}."
-            f" To keep {results}, add --keep-results"
-        )
-        return Obstacle(text, add=tuple(edited))
+        text = f"the code of {', '.join(edited)} has changed, but the retry would reuse {results}"
+        return Obstacle(text, tuple(edited), keep_hint=f"To keep {results}, add --keep-results")
 
     async def _is_edited(self, line: Line) -> bool:
         """As in Airflow, a DAG's finished tasks stay finished."""

@@ -26,7 +26,7 @@ from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import make_graph
-from grampus.ledger.runs.later_runs import describe_later_run, why_superseded
+from grampus.ledger.runs.later_runs import describe_later_run, find_later_run, why_superseded
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.replacements import newest_repair
 
@@ -133,6 +133,11 @@ def warn_of_later_run(queries: RunQueries, run: str) -> list[str]:
         raise Refused(why)
     text = describe_later_run(queries.database, run)
     return [text] if text else []
+
+
+def read_later_run(queries: RunQueries, run: str) -> str:
+    """Returns the run that `warn_of_later_run` names, or ""."""
+    return find_later_run(queries.database, run)[0]
 
 
 def preview_repair(

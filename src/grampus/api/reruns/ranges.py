@@ -15,7 +15,7 @@ from grampus.api.responses import local_text
 from grampus.api.schemas.runs.backfills import RepairGroup
 from grampus.api.schemas.runs.reruns import RerunStepAnswer
 from grampus.domain.access.visible import Visible
-from grampus.domain.reruns.plan import Step
+from grampus.domain.reruns.plan import Obstacle, Step
 from grampus.ledger.backfills.repairs import Action, Repair, decide_tick, with_backfill_options
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -40,10 +40,11 @@ class RangePlan:
     later_writers: dict[str, None] = field(default_factory=dict)
 
     def obstacle(self, tz: str) -> str | None:
-        for (action, reason, *_), ticks in self.groups.items():
+        for (action, reason, _, add), ticks in self.groups.items():
             if action == "stop":
                 more = f" and {len(ticks) - 1:,} more" if ticks[1:] else ""
-                return f"can't repair {local_text(ticks[0], tz)}{more}: {reason}"
+                why = with_backfill_options(Obstacle(reason, add).message())
+                return f"can't repair {local_text(ticks[0], tz)}{more}: {why}"
         return None
 
     def answers(self, tz: str) -> list[RepairGroup]:
@@ -100,7 +101,7 @@ def _plan_ticks(
                 queries, source, repair.schedule, repair.version, selection, given, visible
             )
         if preview.obstacle is not None:
-            action, reason = "stop", with_backfill_options(preview.obstacle.message())
+            action, reason = "stop", with_backfill_options(preview.obstacle.text)
             reason = reason.replace(f"run {source}", "the date's run")
         # Warnings name the run, and would put each tick in a group of its own.
         preview.lines = [

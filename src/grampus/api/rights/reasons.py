@@ -32,7 +32,8 @@ async def hide_other_runs(backend: Backend, found: Explanation, visible: Visible
         names = tuple(name for name in reason.names if name.partition("/")[0] not in hidden)
         if reason.code == "deadlock" and text != reason.text:
             text = _DEADLOCK
-        return replace(reason, text=text, names=names)
+        action = None if reason.action and reason.action.subject in hidden else reason.action
+        return replace(reason, text=text, names=names, action=action)
 
     tasks = tuple(replace(task, reasons=tuple(map(clean, task.reasons))) for task in found.tasks)
     return replace(found, reasons=tuple(map(clean, found.reasons)), tasks=tasks)

@@ -83,6 +83,7 @@ def _status_response(
 ) -> Response:
     found = msgspec.json.decode(status)
     found["advice"] += advice
+    found["needs_key_backup"] = rights_of(request).caller.is_admin and backend.vault.needs_backup()
     conditions = condition_answers(backend, rights_of(request))
     found["conditions"] = [each.model_dump() for each in conditions]
     taken = [x.backups.kept[-1].taken for x in backend.upkeep().values() if x and x.backups.kept]

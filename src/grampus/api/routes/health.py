@@ -9,8 +9,10 @@ from grampus.api.dependencies import IgnoredStale, TheBackend, new_router
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.health import ConditionAnswer, ConditionList
+from grampus.api.schemas.user_actions import action_answer
 from grampus.api.stale_header import mark_stale_without_leader
 from grampus.domain.health.audience import visible_conditions
+from grampus.domain.user_action import action_for
 
 router = new_router("/api/v1", tags=["cluster"])
 
@@ -31,4 +33,9 @@ async def get_health(
 
 def condition_answers(backend: Backend, rights: Rights) -> list[ConditionAnswer]:
     conditions = visible_conditions(backend.conditions(), rights.visible)
-    return [ConditionAnswer.of(each, since=time_text(each.since)) for each in conditions]
+    return [
+        ConditionAnswer.of(
+            each, since=time_text(each.since), action=action_answer(action_for(each))
+        )
+        for each in conditions
+    ]

@@ -78,6 +78,11 @@ class ClusterAnswer(Answer):
         " unknown."
     )
     advice: list[str]
+    growth_advice: str = Field("", description="The item of `advice` on adding a second server.")
+    is_node: bool = Field(False, description="True for the single node of `grampus up`.")
+    needs_key_backup: bool = Field(
+        False, description="For admins: true while nobody has a copy of the secrets' key."
+    )
     apply_version: int = Field(
         description="Version of the rules by which the ledger applies entries. It increases when"
         " every server supports a newer one."

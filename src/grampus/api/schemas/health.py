@@ -7,6 +7,7 @@ from typing import Literal
 from pydantic import Field
 
 from grampus.api.schemas.base import Answer, Time
+from grampus.api.schemas.user_actions import UserActionAnswer
 
 
 class ConditionAnswer(Answer):
@@ -18,6 +19,7 @@ class ConditionAnswer(Answer):
     since: Time
     cause: str
     remedy: str
+    action: UserActionAnswer | None = Field(None, description="What you can do about it.")
 
 
 class ConditionList(Answer):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from grampus.cli.hints import with_hint
 from grampus.cli.options import (
     Connect,
     Format,
@@ -50,4 +51,4 @@ def explain(
 
 def reason_text(reason: Reason) -> str:
     """Formats a reason with its code, which scripts can rely on."""
-    return f"{escape(reason.text)}  [{reason.code}]"
+    return f"{escape(with_hint(reason))}  [{reason.code}]"

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from grampus.cli.hints import repair_command
+from grampus.cli.hints import repair_command, with_hint
 from grampus.cli.origin import print_origin
 from grampus.cli.output import ago, escape, note, param_text, print_table, short_duration, to_ms
 from grampus.cli.pauses import note_workflow_pause
@@ -55,7 +55,7 @@ def print_retry_advice(client: Client, run: Run, tasks: Sequence[TaskRun] = ()) 
         return  # Without a leader, the rest of the output is still useful.
     for reason in reasons:
         if reason.code == "retry-left":
-            note(escape(reason.text))
+            note(escape(with_hint(reason)))
 
 
 def print_pause_advice(client: Client, run: Run | str) -> None:

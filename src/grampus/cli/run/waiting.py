@@ -9,6 +9,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 
+from grampus.cli.hints import with_hint
 from grampus.cli.run.progress import READY, RUNNING, STARTED, Watched
 from grampus.domain.run import RunState, TaskState
 from grampus.errors import GrampusError
@@ -48,7 +49,7 @@ def first_waiting(found: Explanation, codes: frozenset[str] = _TOLD) -> WaitingT
     for task in found.tasks:
         for reason in task.reasons:
             if reason.code in codes:
-                return WaitingTask(task.task, task.state, reason.code, reason.text)
+                return WaitingTask(task.task, task.state, reason.code, with_hint(reason))
     return None
 
 

@@ -13,6 +13,7 @@ from contextlib import redirect_stdout, suppress
 from typing import Any
 
 from grampus.cli.errors import INTERRUPTED
+from grampus.cli.hints import with_hint
 from grampus.cli.options import Format
 from grampus.cli.output import escape, note, paint, print_json
 from grampus.cli.run.jobs import command_after_fix
@@ -197,7 +198,7 @@ class _Job:
             *(each for task in found.tasks[:2] for each in task.reasons),
         ):
             # Texts contain durations, so only the code tells whether the reason is another one.
-            self._tell((reason.code, len(self._done)), reason.text)
+            self._tell((reason.code, len(self._done)), with_hint(reason))
         self._explain_at = time.monotonic() + EXPLAIN_AFTER_S
 
     def _tell(self, key: object, text: str) -> None:

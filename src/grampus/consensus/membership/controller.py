@@ -29,6 +29,7 @@ from grampus.consensus.membership.policy import (
     next_step,
 )
 from grampus.consensus.membership.status import (
+    GROWTH_ADVICE,
     ClusterStatus,
     MemberLoad,
     advice_on_clock,
@@ -515,6 +516,7 @@ class MembershipController:
             members=rows,
             can_lose=view.can_lose,
             advice=(*todo, *advice_on_version(rows, version, held)),
+            growth_advice=GROWTH_ADVICE if len(rows) == 1 else "",
             apply_version=version,
             held_back=held,
             scarce_files=view.scarce_files,

@@ -97,10 +97,18 @@ class ClusterStatus(Struct, frozen=True):
     #: Stored files with too few copies, and with none; None if this is not known.
     scarce_files: int | None = None
     lost_files: int | None = None
+    #: The sentence of `advice` on adding a second server, or "".
+    growth_advice: str = ""
+    #: True for the single node of `grampus up`.
+    is_node: bool = False
 
 
 #: Missing entries from which on the state of a member is `behind`.
 BEHIND_ENTRIES = 1000
+GROWTH_ADVICE = (
+    "One voter tolerates no failure. Let two more servers join: grampus cluster token, then"
+    " grampus server start --join HOST:PORT --token-file FILE"
+)
 
 
 def member_statuses(
@@ -207,10 +215,7 @@ def advice_on_members(rows: Sequence[MemberStatus], voters: int, can_lose: int |
             "Two voters tolerate no failure. Let a third server join: grampus cluster token"
         )
     elif voters == 1:
-        sentences.append(
-            "One voter tolerates no failure. Let two more servers join: grampus cluster token, then"
-            " grampus server start --join HOST:PORT --token-file FILE"
-        )
+        sentences.append(GROWTH_ADVICE)
     elif can_lose == 0 and all(row.complete for row in rows if row.state in RESPONDING):
         sentences.append("If one more voter fails, no writes are possible.")
     return sentences

@@ -354,10 +354,10 @@ class _Planner:
                 name = self._tasks[index].name
                 text = (
                     f"{name} uses {', '.join(used)}, which had a different value in run"
-                    f" {self._earlier.run}, so its result doesn't fit the new run. To reuse the"
-                    " result anyway, pass --keep-results"
+                    f" {self._earlier.run}, so its result doesn't fit the new run"
                 )
-                return Obstacle(text, (name,))
+                hint = "To reuse the result anyway, pass --keep-results"
+                return Obstacle(text, (name,), keep_hint=hint)
         return None
 
     def _missing_checkpoints(self, steps: Sequence[Step]) -> Obstacle | None:

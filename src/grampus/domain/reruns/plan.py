@@ -37,13 +37,16 @@ class Obstacle(NamedTuple):
     #: Selecting these as well removes the obstacle.
     add: tuple[str, ...] = ()
     is_unknown_name: bool = False
+    #: If `keeps_results` removes the obstacle too, the sentence that says so on the command line.
+    keep_hint: str = ""
 
     def message(self, prefix: str = "") -> str:
         """`prefix` is the path of a sub-workflow, such as `etl/`."""
         if not self.add:
             return self.text
         names = ",".join(prefix + name for name in self.add)
-        return f"{self.text}. To run {'them' if self.add[1:] else 'it'}, add --from {names}"
+        add_hint = f"To run {'them' if self.add[1:] else 'it'}, add --from {names}"
+        return ". ".join(filter(None, (self.text, self.keep_hint, add_hint)))
 
 
 class Plan(NamedTuple):

@@ -45,7 +45,7 @@ def why_superseded(db: Database, run: str, graph: Graph) -> str:
     """Returns why a run can't be retried, or "". An Airflow DAG's runs can always be cleared."""
     if knows_earlier_rules(db) or graph.is_airflow:
         return ""
-    later, what = _find_later_run(db, run)
+    later, what = find_later_run(db, run)
     # An older run may merely have ended last. The newest one decides the state of the date.
     if what != "date" or not db.value(_IS_NEWER, (later, run)):
         return ""
@@ -59,14 +59,14 @@ def why_superseded(db: Database, run: str, graph: Graph) -> str:
 def describe_later_run(db: Database, run: str) -> str:
     """Returns the warning for a retry of a finished run whose date or group has succeeded since,
     or ""."""
-    later, what = _find_later_run(db, run)
+    later, what = find_later_run(db, run)
     return later and (
         f"the later run {later} has succeeded for the same {what}, and this retry may replace"
         f" its data. To see it: grampus run show {later}"
     )
 
 
-def _find_later_run(db: Database, run: str) -> tuple[str, str]:
+def find_later_run(db: Database, run: str) -> tuple[str, str]:
     """Returns that run and what they share, or empty texts."""
     row = db.one("SELECT state, ended, seq FROM run WHERE id = ? AND ended IS NOT NULL", (run,))
     if row is None:

@@ -10,6 +10,8 @@ from typing import Literal
 
 from msgspec import Struct
 
+from grampus.domain.user_action import UserAction
+
 Code = Literal[
     # of a run
     "workflow-paused",  # the workflow is paused: its new runs stay queued
@@ -80,6 +82,8 @@ class Reason(Struct, frozen=True, kw_only=True):
     #: The tasks, workers, groups, runs or `run/task`s that the reason refers to, depending on the
     #: code. Limited in number.
     names: tuple[str, ...] = ()
+    #: What a user can do about it. The text names no command for that.
+    action: UserAction | None = None
 
 
 class TaskExplanation(Struct, frozen=True, kw_only=True):

@@ -178,7 +178,7 @@ class ControlUpdate(
     since: int
     #: `continue` with the next step, `pause`, `resume`, `finish` with the last step, or `reject`.
     #: Also `retry`, for what was rejected or rolled back, and
-    #: `admit` or `ADMIT_UNTRIED`, with which the leader ends a preflight.
+    #: `admit` or `ADMIT_UNTRIED`, with which the leader ends a preflight, and the OVERRIDABLE ones.
     action: str
     #: The reason, such as the outcomes of the requests in this step. For `reject`, users read it.
     reason: str

@@ -9,8 +9,9 @@ from __future__ import annotations
 from grampus.domain.service import (
     ADMIT_UNTRIED,
     PENDING,
+    REJECT_DIFFERENT,
+    REJECT_FAILED,
     WAIVED,
-    confirmation_advice,
     finish_command,
     is_replayed,
 )
@@ -23,7 +24,7 @@ from grampus.ledger.services.findings import note_unchecked
 from grampus.ledger.services.history import record_change
 from grampus.ledger.services.models import is_scored_in_run
 from grampus.ledger.services.probation import begin_probation
-from grampus.ledger.services.steps import begin_steps, reject, set_preflight
+from grampus.ledger.services.steps import begin_steps, overridable_rejection, reject, set_preflight
 from grampus.ledger.subject import Handler
 
 _UNDER_WAY = """
@@ -60,7 +61,7 @@ def _ask_for_confirmation(tx: RunTransaction, at: int, name: str) -> None:
         "the vectors of two embedding models can't be compared, so you have to recompute those"
         f" that you have stored. To switch, run {finish_command(name)}"
     )
-    reject(tx, at, name, reason)
+    reject(tx, at, name, reason, kind=REJECT_FAILED)
 
 
 def is_in_preflight(tx: RunTransaction, name: str) -> bool:
@@ -91,8 +92,11 @@ def needs_confirmation(tx: RunTransaction, name: str) -> bool:
 
 def is_held_for_its_answers(tx: RunTransaction, name: str) -> bool:
     """Returns True if the newest version was rejected because it differs from the live one."""
-    reason = tx.db.value("SELECT rejected FROM service WHERE name = ?", (name,))
-    return confirmation_advice(name) in (reason or "")
+    return _overridable(tx, name) == REJECT_DIFFERENT
+
+
+def _overridable(tx: RunTransaction, name: str) -> str:
+    return overridable_rejection(tx.db, name, is_guarded=tx.version >= GUARD_VERSION)
 
 
 def mark_embeddings(tx: RunTransaction, command: MarkEmbeddings) -> str:
@@ -141,7 +145,7 @@ def control_update(handler: Handler, tx: RunTransaction, command: ControlUpdate)
     is_broken = rejected is not None and not is_held_for_its_answers(tx, name)
     if is_broken and tx.db.one(_ON_PROBATION, (name,)):
         return handler(tx, command)  # Of its two meanings, ending the probation is the safe one.
-    if is_pending or finish_command(name) in (rejected or ""):
+    if is_pending or _overridable(tx, name):
         follows = tx.db.value("SELECT follows FROM service WHERE name = ?", (name,))
         begin_steps(tx, at, name, in_steps=False)
         tx.db.execute(

@@ -10,7 +10,7 @@ import hashlib
 
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState
-from grampus.domain.service import finish_command
+from grampus.domain.service import REJECT_FAILED, finish_command
 from grampus.ids import run_id
 from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.runs.apply.attempts import report_attempt
@@ -107,7 +107,7 @@ def _reconcile(tx: RunTransaction, at: int, name: str) -> bool:
                 f". To try it again, run `grampus service rollout {name} retry`. To serve it"
                 f" unchecked once it loads, run {finish_command(name)}"
             )
-        reject(tx, at, name, why)
+        reject(tx, at, name, why, kind="" if step else REJECT_FAILED)
         return False
     target = target._replace(failing=is_failing(target, replicas))
     switches = not live or (live != version and switches_at_once(tx, name, live, version))

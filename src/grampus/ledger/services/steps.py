@@ -8,14 +8,24 @@ repeatedly is rejected.
 
 from __future__ import annotations
 
-from grampus.domain.service import NO_PREDECESSOR, WARNED
+from grampus.domain.service import (
+    NO_PREDECESSOR,
+    OVERRIDABLE,
+    REJECT_DIFFERENT,
+    REJECT_FAILED,
+    WARNED,
+    confirmation_advice,
+    finish_command,
+)
 from grampus.domain.workflow import Service
+from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.services.commands import ControlUpdate, RepeatSteps
 from grampus.ledger.services.history import record_change
 from grampus.ledger.services.probation import begin_probation, end_probation
 from grampus.ledger.services.withdrawn.marks import mark_rejected
+from grampus.storage.sqlite import Database
 
 
 def begin_steps(tx: RunTransaction, at: int, name: str, *, in_steps: bool) -> None:
@@ -101,6 +111,9 @@ def control_update(tx: RunTransaction, command: ControlUpdate) -> int | Refusal:
     if command.action == "reject":
         reject(tx, at, name, command.reason, command.by)
         return 0
+    if command.action in OVERRIDABLE and tx.version >= GUARD_VERSION:
+        reject(tx, at, name, command.reason, kind=command.action)
+        return 0
     service = tx.graph(name, version).workflow.service
     assert service is not None
     last = 0 if service.update is None else len(service.update.steps)
@@ -134,9 +147,11 @@ def control_update(tx: RunTransaction, command: ControlUpdate) -> int | Refusal:
     return int(step)
 
 
-def reject(tx: RunTransaction, at: int, name: str, reason: str, by: str = "") -> None:
+def reject(
+    tx: RunTransaction, at: int, name: str, reason: str, by: str = "", *, kind: str = ""
+) -> None:
     """Returns to the live version. The rejected version gets no more requests and ends. It is not
-    tried again until a user applies it again."""
+    tried again until a user applies it again, or overrides a `kind` that is OVERRIDABLE."""
     record_change(tx, at, name, "rejected", by, reason=reason)
     mark_rejected(tx, name)
     tx.db.execute(
@@ -144,5 +159,17 @@ def reject(tx: RunTransaction, at: int, name: str, reason: str, by: str = "") ->
         " WHERE name = ?",
         (reason or f"by {by}", name),
     )
-    set_preflight(tx, name, "")
+    set_preflight(tx, name, kind if tx.version >= GUARD_VERSION else "")
     tx.changed_services[name] = None
+
+
+def overridable_rejection(db: Database, name: str, *, is_guarded: bool) -> str:
+    """Returns the kind of a service's rejection if `finish` overrides it, and otherwise "".
+    `is_guarded` is False before GUARD_VERSION, whose servers must all decide by the reason."""
+    sql = "SELECT preflight, rejected FROM service WHERE name = ? AND rejected IS NOT NULL"
+    state, reason = db.one(sql, (name,)) or ("", "")
+    if is_guarded:
+        return state if state in OVERRIDABLE else ""
+    if confirmation_advice(name) in reason:
+        return REJECT_DIFFERENT
+    return REJECT_FAILED if finish_command(name) in reason else ""

@@ -19,6 +19,7 @@ from grampus.domain.cluster.significance import is_above
 from grampus.domain.service import (
     MAX_STEP_TIMES,
     NO_PREDECESSOR,
+    REJECT_FAILED,
     UNCHECKED_REFUSALS,
     finish_command,
     retry_advice,
@@ -76,7 +77,7 @@ def decide_all(
             counted_since = counts.begin_step(name, step, now)
         live, following = counts.in_step(name, update.live), counts.in_step(name, update.version)
         command = decide(update, now, live, following, counted_since)
-        if command is not None and (clock_trusted or command.action == "reject"):
+        if command is not None and (clock_trusted or command.action != "continue"):
             commands.append(command)
     return commands
 
@@ -96,10 +97,13 @@ def decide(
             now, update.service, update.version, update.step, update.since, action, reason, ""
         )
 
-    advice = f". To serve it anyway, run {finish_command(update.service)}"
+    def reject_answers(why: str) -> ControlUpdate:
+        reason = f"{why}. To serve it anyway, run {finish_command(update.service)}"
+        return command(REJECT_FAILED if update.is_guarded else "reject", reason)
+
     live, following = without_pinned(live), without_pinned(following)
     if update.compares_answers and (why := find_misses(live, following, EARLY_CHANCE)):
-        return command("reject", why + advice)
+        return reject_answers(why)
     if _fails_more(update, live, following, EARLY_CHANCE):
         return command("reject", describe_errors(live, following))
     if update.began is None or update.step == len(update.rules.steps):
@@ -113,7 +117,7 @@ def decide(
         return command("continue", NO_PREDECESSOR) if may_give_up else None
     is_cleared = following.predictions >= MIN_CLEARING or following.repeated > following.missed
     if update.is_repeated and may_give_up and not is_cleared:
-        return command("reject", f"it refused requests, and too few came to check that{advice}")
+        return reject_answers("it refused requests, and too few came to check that")
     counted = following.requests
     if update.compares_answers and following.predictions and not update.is_repeated:
         counted = count_valid(following) + following.failed
@@ -121,14 +125,14 @@ def decide(
         return None
     if update.compares_answers:
         if why := find_misses(live, following, FINAL_CHANCE):
-            return command("reject", why + advice)
+            return reject_answers(why)
         if following.missed == count_valid(following) == 1:
             return None  # With the next miss it is rejected.
         if update.has_second_opinions and lacks_opinions(live, following):
             if update.paused or watched < DOUBT_TIMES * limit:
                 return None
             why = _describe_unchecked(count_unchecked(live, following), following)
-            return command("reject", f"{why}, which the live version couldn't check{advice}")
+            return reject_answers(f"{why}, which the live version couldn't check")
         may_wait = counted < DOUBT_TIMES * update.rules.least and not is_overdue
         if may_wait and is_in_doubt(live, following):
             return None
@@ -137,7 +141,7 @@ def decide(
             if doubt is not None and watched < DOUBT_TIMES * limit:
                 return None
             if doubt:
-                return command("reject", f"its step ran out of time, and {doubt}{advice}")
+                return reject_answers(f"its step ran out of time, and {doubt}")
     if _fails_more(update, live, following, FINAL_CHANCE):
         return command("reject", describe_errors(live, following))
     if update.rules.errors is not None and _has_only_failed(live, following):

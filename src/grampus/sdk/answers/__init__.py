@@ -120,6 +120,7 @@ from grampus.sdk.answers.runs import (
     StoryLine,
     Submitted,
     TaskExplanation,
+    UserAction,
 )
 from grampus.sdk.answers.schedules import (
     AwaitedDate,
@@ -314,6 +315,7 @@ __all__ = [
     "UnsearchedLog",
     "UpcomingTick",
     "UpkeepInfo",
+    "UserAction",
     "VariableInfo",
     "VersionTraffic",
     "Worker",

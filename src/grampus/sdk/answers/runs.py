@@ -231,6 +231,18 @@ class RunEvent(Struct, frozen=True, kw_only=True):
     question: str = ""
 
 
+class UserAction(Struct, frozen=True, kw_only=True):
+    """What you can do about a wait.
+
+    `kind`: such as `declare-lost`. Later versions may add kinds.
+    `subject`, `task`: the run and its task, if it applies to them.
+    """
+
+    kind: str
+    subject: str = ""
+    task: str = ""
+
+
 class Reason(Struct, frozen=True, kw_only=True):
     """Why a run or a task waits.
 
@@ -238,6 +250,7 @@ class Reason(Struct, frozen=True, kw_only=True):
     `text`: for people.
     `until`, `since`: until when at the latest, and since when, if that is known.
     `names`: the tasks, workers, groups or runs that the text names.
+    `action`: what you can do about it, or None.
     """
 
     code: str
@@ -245,6 +258,7 @@ class Reason(Struct, frozen=True, kw_only=True):
     until: datetime | None = None
     since: datetime | None = None
     names: tuple[str, ...] = ()
+    action: UserAction | None = None
 
 
 class TaskExplanation(Struct, frozen=True, kw_only=True):

@@ -30,6 +30,10 @@ _ALONE = (
     "this is a single node (grampus up): to turn it into a cluster, start its folder with grampus"
     " server start --init"
 )
+_GROWTH_ADVICE = (
+    "This is a single node. To make its folder the first server of a cluster, stop it, and start it"
+    " with: grampus server start --init"
+)
 _WORKERS = (
     "this is a single node (grampus up), which has no join tokens: a worker of this machine joins"
     " it with --token-file DATA/worker-credential, of the node's data folder. For workers on other"
@@ -110,11 +114,9 @@ class StandaloneCluster:
             can_lose=0,
             lost_files=self._files.lost,
             apply_version=version,
-            advice=(
-                "This is a single node. To make its folder the first server of a cluster, stop it,"
-                " and start it with: grampus server start --init",
-                *advice_on_clock(self._doubt()),
-            ),
+            advice=(_GROWTH_ADVICE, *advice_on_clock(self._doubt())),
+            growth_advice=_GROWTH_ADVICE,
+            is_node=True,
         )
 
 

@@ -160,9 +160,10 @@ class PreflightDriver:
         while (preflight := self._preflights.get(key)) is not None:
             needs_standby = preflight.is_guarded and preflight.is_replayed and not progress.is_tried
             admit = ADMIT_UNTRIED if needs_standby else "admit"
+            reject = verdict.rejection if preflight.is_guarded else "reject"
             command = ControlUpdate(
                 self._clock.now(), preflight.service, preflight.following.number, preflight.step,
-                preflight.since, admit if verdict.has_passed else "reject", verdict.reason, "",
+                preflight.since, admit if verdict.has_passed else reject, verdict.reason, "",
             )  # fmt: skip
             await propose_or_refuse(self._proposer, [command], INTERVAL_S)
             await asyncio.sleep(4 * INTERVAL_S)

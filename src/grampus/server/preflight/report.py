@@ -10,7 +10,6 @@ from grampus.domain.service import (
     FINDINGS_SEPARATOR,
     HOLDOUT_METRIC,
     WARNING_PREFIX,
-    confirmation_advice,
 )
 from grampus.ledger.services.queries.preflights import Preflight
 from grampus.server.preflight.comparison.contract import (
@@ -28,7 +27,7 @@ from grampus.server.preflight.comparison.findings import (
 from grampus.server.preflight.comparison.summary import compare
 from grampus.server.preflight.holdout.outcome import Trial
 from grampus.server.preflight.recorded import Answered, name_requests
-from grampus.server.preflight.rules import Verdict
+from grampus.server.preflight.rules import Verdict, hold_back
 
 MAX_EXAMPLES = 5
 
@@ -117,8 +116,7 @@ def weigh(preflight: Preflight, verdict: Verdict, evidence: Evidence) -> Report:
     if limit is not None or holdout.is_better:
         findings = excuse_disagreement(findings)
     if faults := texts_of(findings, Weight.FAULT) or texts_of(findings, Weight.DISAGREEMENT)[:1]:
-        advice = confirmation_advice(preflight.service)
-        verdict = Verdict(False, f"{FINDINGS_SEPARATOR.join(faults[:3])}. {advice}")
+        verdict = hold_back(preflight.service, FINDINGS_SEPARATOR.join(faults[:3]))
         findings = [each for each in findings if each.weight is Weight.NOTE]
     examples = tuple(
         evidence.recorded[id.request].show(id.row, preflight)
@@ -135,7 +133,7 @@ def weigh_score(preflight: Preflight, trial: Trial) -> Report:
     why = "it isn't clearly worse on the holdout" if trial.scores else "it has no score to compare"
     verdict = Verdict(True, why)
     if faults := texts_of(trial.findings, Weight.FAULT):
-        verdict = Verdict(False, f"{faults[0]}. {confirmation_advice(preflight.service)}")
+        verdict = hold_back(preflight.service, faults[0])
     return Report(verdict, describe(trial.findings), metrics_of(trial), score=describe_score(trial))
 
 

@@ -10,7 +10,12 @@ import msgspec
 from grampus.api.service_calls import ServiceReply
 from grampus.domain.answer_quality import Quality, is_miss, rate_answer
 from grampus.domain.model import Manifest
-from grampus.domain.service import finish_command
+from grampus.domain.service import (
+    REJECT_DIFFERENT,
+    REJECT_FAILED,
+    confirmation_advice,
+    finish_command,
+)
 from grampus.ledger.services.queries.preflights import Preflight
 
 #: How long a worker gets to begin starting the live version of a service that was asleep.
@@ -29,6 +34,8 @@ _FAULTS = {
 class Verdict(NamedTuple):
     has_passed: bool
     reason: str
+    #: The action that rejects the version, if it hasn't passed.
+    rejection: str = "reject"
 
 
 def computes_embeddings(manifest: Manifest) -> bool:
@@ -114,7 +121,12 @@ def find_recorded_fault(replies: Sequence[ServiceReply], what: str = "recorded r
 
 def refuse(service: str, reason: str) -> Verdict:
     advice = f"To serve it anyway, run {finish_command(service)}"
-    return Verdict(False, f"{reason}. {advice}")
+    return Verdict(False, f"{reason}. {advice}", REJECT_FAILED)
+
+
+def hold_back(service: str, reason: str) -> Verdict:
+    """For a version that works, but gives different answers."""
+    return Verdict(False, f"{reason}. {confirmation_advice(service)}", REJECT_DIFFERENT)
 
 
 def _quote_error(reply: ServiceReply) -> str:

@@ -106,8 +106,11 @@ class VaultKeys:
         """Returns what an administrator should do, as sentences."""
         if self.locked():
             return [LOCKED[0].upper() + LOCKED[1:]]
+        return [BACKUP_ADVICE] if self.needs_backup() else []
+
+    def needs_backup(self) -> bool:
         keys = filter(self._is_needed, list_keys(self._queries))
-        return [] if all(key.is_backed_up for key in keys) else [BACKUP_ADVICE]
+        return not self.locked() and not all(key.is_backed_up for key in keys)
 
     def _find(self, id: str) -> bytes | None:
         """Returns a decrypted key, or None if this server has no root key for it."""

@@ -18,7 +18,7 @@ from grampus.api.reruns.dependent_backfills import (
 from grampus.api.reruns.dependents import dependents_of_run
 from grampus.api.reruns.edits import Edits
 from grampus.api.reruns.later_writers import advise_rerun
-from grampus.api.reruns.preview import preview_rerun, warn_of_later_run
+from grampus.api.reruns.preview import preview_rerun, read_later_run, warn_of_later_run
 from grampus.api.rights.uploads import TheUploads
 from grampus.api.router import may_be_heavy
 from grampus.api.routes.runs.runs import no_workflow, not_published
@@ -81,6 +81,8 @@ async def plan_rerun(
         omitted=max(len(preview.lines) - _MAX_STEPS, 0),
         obstacle=of_dependents if obstacle is None else obstacle.message(),
         add=[] if obstacle is None else list(obstacle.add),
+        cause=(of_dependents or "") if obstacle is None else obstacle.text,
+        can_keep_results=bool(obstacle and obstacle.keep_hint),
         dependents=describe_dependents(found, rights),
         notes=[
             *preview.versions.notes,
@@ -88,6 +90,7 @@ async def plan_rerun(
             *await backend.reads.query(rerun_notes, source.id, written),
         ],
         warnings=await backend.reads.query(warn_of_later_run, source.id) if is_retry else [],
+        later_run=await backend.reads.query(read_later_run, source.id) if is_retry else "",
     )
 
 

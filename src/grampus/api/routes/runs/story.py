@@ -23,6 +23,7 @@ from grampus.api.schemas.runs.story import (
     StoryPage,
     TaskExplanationAnswer,
 )
+from grampus.api.schemas.user_actions import action_answer
 from grampus.domain.run import RunState, TaskState
 from grampus.errors import NotFound
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -100,7 +101,7 @@ def _task(each: TaskExplanation) -> TaskExplanationAnswer:
 
 
 def reason_answer(reason: Reason) -> ReasonAnswer:
-    return ReasonAnswer.of(reason)
+    return ReasonAnswer.of(reason, action=action_answer(reason.action))
 
 
 def _no_such(run: str, task: str | None) -> NotFound:

@@ -48,7 +48,6 @@ from grampus.api.schemas.services.services import (
 from grampus.auth.endpoints import service_token
 from grampus.domain.access.roles import Role
 from grampus.domain.required_version import required_apply_version
-from grampus.domain.service import rejection_actions
 from grampus.errors import NotFound, Refused
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.commands import (
@@ -100,7 +99,7 @@ def _fields(state: TheState, request: Request, view: ServiceView) -> dict[str, A
         "url_pending": is_served and is_starting(state.backend.gateway(), view.name),
         "update": None if view.update is None else _update(view.update),
         "rolled_back": None if back is None else RolledBackAnswer.of(back),
-        "actions": rejection_actions(view.name, view.rejected, view.alias_rejected),
+        "actions": list(view.actions),
     }  # fmt: skip
 
 

@@ -53,8 +53,11 @@ class RerunPlanAnswer(Answer):
     omitted: int = Field(description="How many more steps there are.")
     obstacle: str | None = Field(description="Why the rerun can't start, or null if it can.")
     add: list[str] = Field(description="Select these too, to remove the obstacle.")
+    cause: str = Field("", description="The obstacle, without hints for the command line.")
+    can_keep_results: bool = Field(False, description="Whether `keep_results` removes it too.")
     dependents: list[DependentRun] = Field(default=[], description="Those that you may see.")
     notes: list[str] = Field(default=[], description="What you should know before it starts.")
     warnings: list[str] = Field(
         default=[], description="Names a later run of its date or group, whose data it may replace."
     )
+    later_run: str = Field("", description="The run that `warnings` names, or empty.")

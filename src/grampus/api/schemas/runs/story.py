@@ -7,6 +7,7 @@ from typing import Literal
 from pydantic import ConfigDict, Field
 
 from grampus.api.schemas.base import Answer, RunIdText, Time
+from grampus.api.schemas.user_actions import UserActionAnswer
 from grampus.domain.run import RunState, TaskState
 from grampus.ledger.runs.reason_codes import Code
 
@@ -126,6 +127,7 @@ class ReasonAnswer(Answer):
     until: Time | None = Field(description="When the reason ends by itself, if that is known.")
     since: Time | None = Field(description="Since when the reason exists, if that is known.")
     names: list[str] = Field(description="Tasks, workers, groups or runs that the text mentions.")
+    action: UserActionAnswer | None = Field(None, description="What you can do about it.")
 
 
 class TaskExplanationAnswer(Answer):

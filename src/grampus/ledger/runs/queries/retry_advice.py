@@ -4,6 +4,7 @@ with it, and does not continue by itself."""
 from __future__ import annotations
 
 from grampus.domain.run import RunState
+from grampus.domain.user_action import UserAction
 from grampus.ledger.runs.reason_codes import Reason
 from grampus.storage.sqlite import Database
 
@@ -53,5 +54,5 @@ def _advice(db: Database, failed: str, what: str) -> Reason:
     """Names the outermost failed run, because its retry continues all runs below it."""
     while (parent := db.one(_PARENT, (failed,))) is not None and parent[2] == RunState.FAILED:
         failed = parent[0]
-    text = f"{what}; to continue: grampus run retry {failed}"
-    return Reason(code="retry-left", text=text, names=(failed,))
+    action = UserAction("retry-run", failed)
+    return Reason(code="retry-left", text=what, names=(failed,), action=action)

@@ -15,6 +15,7 @@ from grampus.domain.service import EXPOSED, ReplicaState, is_replayed, revision_
 from grampus.domain.workbench import is_interpreter, setup_in
 from grampus.domain.workflow import Task
 from grampus.ledger.access.queries import has_users
+from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.models.followed import (
     explain_unfollowed,
@@ -46,7 +47,7 @@ from grampus.ledger.services.queries.views import (
     Wanted,
 )
 from grampus.ledger.services.queries.wording import model_name, reword
-from grampus.ledger.services.steps import share_of
+from grampus.ledger.services.steps import overridable_rejection, share_of
 
 _SERVICE = """
 SELECT name, version, live, replicas, stopped, updating, failing, applied_at, token_number,
@@ -238,6 +239,7 @@ def list_updates(queries: RunQueries) -> list[UpdateInStep]:
                 name, version, live, step, since, bool(paused), rules, began, compares,
                 has_second_opinions=has_second_opinions(queries, name, version),
                 is_repeated=is_repeated, awaits_live=live_since is None,
+                is_guarded=queries.has_version(GUARD_VERSION),
             )
         )  # fmt: skip
     return found
@@ -310,7 +312,15 @@ def _service(
         scaling="" if scaled is None else describe_scaling(scaled), errors=errors or "",
         probation=0 if probation is None else probation.previous,
         has_port=_has_port(queries, name, live or version),
+        actions=_ways_out(queries, name) if rejected or name in rejections else (),
     )  # fmt: skip
+
+
+def _ways_out(queries: RunQueries, name: str) -> tuple[str, ...]:
+    is_guarded = queries.has_version(GUARD_VERSION)
+    if overridable_rejection(queries.database, name, is_guarded=is_guarded):
+        return "retry", "finish"
+    return ("retry",)
 
 
 def _has_port(queries: RunQueries, name: str, version: int) -> bool:

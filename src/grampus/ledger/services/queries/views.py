@@ -68,6 +68,8 @@ class UpdateInStep(Struct, frozen=True):
     #: version has yet to answer again.
     is_repeated: bool = False
     awaits_live: bool = False
+    #: True if the ledger knows the OVERRIDABLE rejections.
+    is_guarded: bool = False
 
 
 class Probation(Struct, frozen=True):
@@ -174,6 +176,8 @@ class ServiceView(Struct, frozen=True):
     alias: str = ""
     #: Why batch jobs do not get the version of that alias, if this service is the cause, or "".
     alias_rejected: str = ""
+    #: The actions of `ControlUpdate` that lead out of a rejection or rollback now.
+    actions: tuple[str, ...] = ()
     rolled_back: RolledBackView | None = None
     #: If it follows its load: its bounds, and why it has this many replicas. Otherwise "".
     scaling: str = ""

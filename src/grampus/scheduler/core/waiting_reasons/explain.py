@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from grampus.domain.cluster.lease import fence_of
 from grampus.domain.flow.parking import MAX_KEPT, Parked
 from grampus.domain.run import FINAL_RUN, FINAL_TASK, AttemptState, RunState, TaskState
+from grampus.domain.user_action import UserAction
 from grampus.ledger.runs.reason_codes import Code, Explanation, Reason, TaskExplanation
 from grampus.ledger.runs.run_status import LastAttempt, RunStatus, TaskStatus
 from grampus.ledger.runs.story import listed, span
@@ -127,8 +128,9 @@ def _cancelling(status: RunStatus) -> Reason:
     if run.cleaning:
         what = listed(list(run.cleaning), MAX_NAMES)
         verb = "which cleans up" if len(run.cleaning) == 1 else "which clean up"
-        text = f"{run.reason}: waits for {what}, {verb}; to end that: grampus run cancel --now"
-        return Reason(code="cleanup", text=text, names=run.cleaning[:MAX_NAMES])
+        text = f"{run.reason}: waits for {what}, {verb}"
+        action = UserAction("stop-cleanup", run.id)
+        return Reason(code="cleanup", text=text, names=run.cleaning[:MAX_NAMES], action=action)
     own = [o for o in status.occupants if o.run == run.id]
     names = tuple(f"{o.task}/{o.attempt}" for o in own[:MAX_NAMES])
     runs = [task.sub_run.run for task in status.tasks if task.sub_run and not task.ended]
@@ -244,11 +246,8 @@ def _keeps_process(name: str, state: Parked, why: str) -> Reason:
 
 
 def _held_by_clock(doubt: str) -> Reason:
-    text = (
-        f"waits for a time are held back, like schedules: {doubt}. If the clock is right: grampus"
-        " schedule trust-clock"
-    )
-    return Reason(code="looking", text=text)
+    text = f"waits for a time are held back, like schedules: {doubt}"
+    return Reason(code="looking", text=text, action=UserAction("trust-clock"))
 
 
 def _elements(found: ElementCounts) -> Reason:
@@ -419,14 +418,20 @@ def _unreachable(
     ended = task.flow.ending is not None
     if over is None:
         text += "It is ended" if ended else "It is kept, and continues"
-        text += " when the worker is back; if that never comes: grampus run declare-lost"
+        text += " when the worker is back"
     else:
         text += "It is given up" if ended else "It starts elsewhere"
         fence = _lease_fence(scheduler.leases.lease(last.session, last.n), over, now)
         text += f" when its lease ends in {span(max(over - now, 0))}; {fence}"
-        if over - now > 60_000:
-            text += ". If that machine is off, you need not wait: grampus run declare-lost"
-    return Reason(code="worker-silent", text=text, since=since, until=over, names=(last.worker,))
+    is_long = over is None or over - now > 60_000
+    return Reason(
+        code="worker-silent",
+        text=text,
+        since=since,
+        until=over,
+        names=(last.worker,),
+        action=UserAction("declare-lost", status.run.id, task.name) if is_long else None,
+    )
 
 
 def _lease_fence(lease: int, over: int, now: int) -> str:
