@@ -128,13 +128,3 @@ def test_a_start_a_retry_and_a_backfill_run_what_they_show(site, tabs, tmp_path)
         dialog.get_by_label("region").fill("us")
         dialog.get_by_role("button", name="Start backfill").click()
         expect(page.get_by_role("main")).to_contain_text("region=us")
-
-
-def test_a_sleeping_workbench_can_be_woken(tabs):
-    asleep = {"stopped": False, "replicas": 0, "ready": 0, "scaling": "0 to 1", "members": []}
-    page = tabs.new()
-    page.route("**/services/grampus.workbench", lambda route: route.fulfill(json=asleep))
-    page.route("**/api/v1/workbench", lambda route: route.fulfill(json={}))
-    page.goto("/#/notebooks")
-    with page.expect_request("**/api/v1/workbench"):
-        page.get_by_role("button", name="Wake the Workbench").click()

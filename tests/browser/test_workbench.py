@@ -7,14 +7,16 @@ import json
 import os
 import re
 import signal
+import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import Browser, BrowserContext, Page
+from playwright.sync_api import Browser, BrowserContext, Page, expect
 
-from tests.browser.conftest import PICTURES
+from grampus.domain.service import WORKBENCH
+from tests.browser.conftest import PICTURES, Site, Tabs
 from tests.support.manual.pages import comes_out, commands_of
 from tests.support.ports import free_port
 from tests.support.processes.node import Ground, Node
@@ -223,7 +225,9 @@ def test_no_output_of_a_running_cell_is_lost(ground: Ground, browser: Browser) -
 def test_cells_wait_for_their_interpreter_which_the_page_of_a_service_cannot_use(
     ground: Ground, browser: Browser
 ) -> None:
-    node = start(ground, free_port())
+    port = free_port()
+    node = start(ground, port)
+    tabs = Tabs(browser, Site(node.url, ground.data / "token"))
     page = browser.new_context(viewport={"width": 1200, "height": 900}).new_page()
     errors: list[str] = []
     page.on("console", lambda each: errors.append(each.text) if each.type == "error" else None)
@@ -260,6 +264,8 @@ def test_cells_wait_for_their_interpreter_which_the_page_of_a_service_cannot_use
         page.keyboard.type("print(7*5)")
         page.keyboard.press("Shift+Enter")
         shown.wait_for(2, "35")
+        console = tabs.open("/notebooks")
+        check_that_the_console_tells_busy_from_idle(ground, console, shown)
 
         # No worker is in this group.
         note = ground.write("b.ipynb", notebook("print(7*8)"))
@@ -275,14 +281,62 @@ def test_cells_wait_for_their_interpreter_which_the_page_of_a_service_cannot_use
         page.locator(".jp-Notebook:visible .cm-content").first.click()
         page.keyboard.press("Shift+Enter")
         until(lambda: not page.evaluate(may_leave), every=0.5)
+
+        page.close()
+        node.kill()
+        node = let_the_workbench_fall_asleep(ground, port)
+        node.kill()
+        node = start(ground, port)
+        console.get_by_role("button", name="Wake the Workbench").click()
+        with console.context.expect_page() as lab:
+            console.get_by_role("link", name="Open the Workbench").click()
+        lab.value.wait_for_selector("#jupyter-config-data", state="attached")
+        console.context.close()
         node.stop()
     except BaseException:
         PICTURES.mkdir(parents=True, exist_ok=True)
-        page.screenshot(path=PICTURES / "workbench.png")
+        for number, each in enumerate([page, *tabs.pages]):
+            if not each.is_closed():
+                each.screenshot(path=PICTURES / f"workbench-{number}.png")
         raise
     finally:
-        page.context.close()
+        for context in browser.contexts:
+            context.close()
         node.kill()
+
+
+def check_that_the_console_tells_busy_from_idle(
+    ground: Ground, console: Page, shown: Notebook
+) -> None:
+    kernels, stop = console.get_by_role("region", name="Kernels"), ground.tmp / "stop"
+    expect(kernels.get_by_text("idle", exact=True)).to_be_visible()
+    shown.page.locator(".jp-Notebook .cm-content").last.click()
+    shown.page.keyboard.insert_text(LOOP.format(stop=stop))
+    shown.page.keyboard.press("Shift+Enter")
+    expect(kernels.get_by_text("busy", exact=True)).to_be_visible()
+    kernels.get_by_role("button", name="Stop").click()
+    expect(console.get_by_role("dialog")).to_contain_text("It is running a cell")
+    console.keyboard.press("Escape")
+    stop.touch()
+    expect(kernels.get_by_text("idle", exact=True)).to_be_visible()
+
+
+#: The command line, with a Workbench that falls asleep after a second instead of ten minutes.
+DROWSY = """
+import runpy
+from grampus.domain import workbench
+workbench.NOTEBOOK_SERVER_SCALING = workbench.Scaling(min=0, max=1, down_after=1_000)
+runpy.run_module("grampus.cli.main", run_name="__main__", alter_sys=True)
+"""
+
+
+def let_the_workbench_fall_asleep(ground: Ground, port: int) -> Node:
+    command = [sys.executable, "-c", DROWSY, "up", "--listen", f"127.0.0.1:{port}", "--slots", "4"]
+    node = Node(ground, command).ready()
+    with ground.client() as client:
+        workbench = client.service(WORKBENCH)
+        until(lambda: not ((info := workbench.info()).replicas or info.members), PATIENCE)
+    return node
 
 
 PAGES = """

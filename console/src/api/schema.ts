@@ -1432,6 +1432,11 @@ export interface components {
             type: "http";
             url: string;
         };
+        InterpreterActivity: {
+            busy: {
+                [key: string]: boolean;
+            };
+        };
         InterpreterAnswer: {
             /** Format: date-time */
             created: string;
@@ -2317,6 +2322,8 @@ export interface components {
             conditions: components["schemas"]["ConditionAnswer"][];
             /** @default [] */
             failed_backfills: components["schemas"]["FailedBackfillAnswer"][];
+            /** @default [] */
+            failed_runs: components["schemas"]["RunAnswer"][];
             held: number;
             jobs: components["schemas"]["RunAnswer"][];
             more: number;

@@ -1,7 +1,7 @@
 import { address } from "../api/http"
 import { useMe } from "../api/me"
 import { LIVE_MS, useRead } from "../api/queries"
-import type { Interpreter, InterpreterList } from "../api/types"
+import type { Interpreter, InterpreterActivity, InterpreterList } from "../api/types"
 import { ActionButton } from "../parts/action_button"
 import { Ago } from "../parts/live"
 import { ProblemText } from "../parts/problem_text"
@@ -13,10 +13,17 @@ import "./interpreters.css"
 
 /** More of them wait for the same reason. */
 const MAX_EXPLAINED = 10
+/** The server asks each kernel. */
+const ACTIVITY_MS = 2_000
 
 /** The processes that run the cells of notes. `url` is that of the Workbench, if it answers. */
 export function Interpreters({ url }: { url: string | null }) {
   const { data, error } = useRead<InterpreterList>(address(["interpreters"]), { every: LIVE_MS })
+  const isAnyReady = data?.items.some(({ state }) => state === "READY")
+  const activity = useRead<InterpreterActivity>(
+    isAnyReady ? address(["interpreters", "activity"]) : null,
+    { every: ACTIVITY_MS },
+  )
   const waiting = data?.items.filter(({ state }) => state === "WAITING").slice(0, MAX_EXPLAINED)
   const why = useRunReasons(waiting?.map(({ run }) => run) ?? [])
   return (
@@ -36,6 +43,7 @@ export function Interpreters({ url }: { url: string | null }) {
             <Row
               key={each.id}
               interpreter={each}
+              isBusy={activity.data?.busy[each.id]}
               why={why.get(each.run) ?? each.reason}
               url={url}
             />
@@ -49,17 +57,19 @@ export function Interpreters({ url }: { url: string | null }) {
 
 interface RowProps {
   interpreter: Interpreter
+  /** Undefined if it hasn't answered. */
+  isBusy: boolean | undefined
   /** Why it is not ready, or "". */
   why: string
   /** Address of the Workbench. */
   url: string | null
 }
 
-function Row({ interpreter, why, url }: RowProps) {
+function Row({ interpreter, isBusy, why, url }: RowProps) {
   const { id, run, note, kernel, group, worker, created, person } = interpreter
   const me = useMe()
   const name = note || id.slice(0, 8)
-  const look = interpreterLook(interpreter)
+  const look = interpreterLook(interpreter, isBusy)
   const resources = describeResources(interpreter)
   return (
     <li>
@@ -97,7 +107,7 @@ function Row({ interpreter, why, url }: RowProps) {
           method="DELETE"
           confirm={{
             title: `Stop the kernel of ${name}?`,
-            text: "A cell that is still running ends, and all variables are lost. The saved notebook isn't affected.",
+            text: `${isBusy ? "It is running a cell or command right now. That" : "A cell that is still running"} ends, and all variables are lost. The saved notebook isn't affected.`,
             action: "Stop",
           }}
         />

@@ -19,8 +19,12 @@ const LOOKS: Record<Interpreter["state"], Look> = {
 }
 
 /** An unknown state is shown as its word: the server can be newer than this page. */
-export const interpreterLook = ({ state }: Interpreter): Look =>
-  LOOKS[state] ?? { state: "QUEUED", text: state.toLowerCase() }
+export function interpreterLook({ state }: Interpreter, isBusy?: boolean): Look {
+  if (state === "READY" && isBusy !== undefined) {
+    return isBusy ? { state: "RUNNING", text: "busy" } : { state: "SUCCEEDED", text: "idle" }
+  }
+  return LOOKS[state] ?? { state: "QUEUED", text: state.toLowerCase() }
+}
 
 /** What a kernel has reserved, such as "16 GB, 2 GPUs". Empty if it has reserved nothing. */
 export function describeResources({ memory, gpu }: Pick<Interpreter, "memory" | "gpu">): string {

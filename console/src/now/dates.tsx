@@ -2,19 +2,28 @@ import { useState } from "react"
 import { address } from "../api/http"
 import { useMay } from "../api/me"
 import { workflowOf } from "../api/rights"
+import type { Run } from "../api/types"
 import { OutdatedDialog } from "../calendar/outdated_dialog"
 import { ActionButton } from "../parts/action_button"
+import { Ago } from "../parts/live"
 import { count } from "../parts/text"
-import { backfillRunsPath, href, workflowPath } from "../routes/hash"
+import { RerunButton } from "../rerun/rerun"
+import { backfillRunsPath, href, runPath, workflowPath } from "../routes/hash"
+import { paramsText } from "../run/tick"
 import { Mark } from "../states/mark"
 import { type Counts, type Dates, describeCounts } from "./present_dates"
 import "./trouble_item.css"
 
-/** A workflow whose newest date is fine, but not all earlier ones. */
+const MAX_RUNS = 5
+
+/** A workflow whose newest run is fine, but not all earlier ones. */
 export function DatesItem({ name, dates }: { name: string; dates: Dates }) {
   return (
     <article className="trouble-item">
-      <Mark state={dates.backfills.length > 0 ? "FAILED" : "ADVICE"} size={20} />
+      <Mark
+        state={dates.backfills.length + dates.runs.length > 0 ? "FAILED" : "ADVICE"}
+        size={20}
+      />
       <div className="trouble-item-text">
         <h2>
           <a href={href(workflowPath(name))}>{name}</a>
@@ -29,6 +38,19 @@ export function DatesItem({ name, dates }: { name: string; dates: Dates }) {
 export function DateLines({ dates, isMore = false }: { dates: Dates; isMore?: boolean }) {
   return (
     <>
+      {dates.runs.slice(0, MAX_RUNS).map((run) => (
+        <FailedRun key={run.id} run={run} />
+      ))}
+      {dates.runs[MAX_RUNS] && (
+        <p>
+          <a
+            className="text"
+            href={href(`/runs?workflow=${dates.runs[MAX_RUNS].workflow}&state=failed`)}
+          >
+            More runs have failed
+          </a>
+        </p>
+      )}
       {dates.backfills.map((backfill, index) => (
         <FailedBackfill key={backfill.id} backfill={backfill} isMore={isMore || index > 0} />
       ))}
@@ -36,6 +58,22 @@ export function DateLines({ dates, isMore = false }: { dates: Dates; isMore?: bo
         <DatesToRepair key={schedule} schedule={schedule} counts={counts} />
       ))}
     </>
+  )
+}
+
+/** A failed run whose params no later run has had. */
+function FailedRun({ run }: { run: Run }) {
+  return (
+    <div className="failed-run">
+      <p>
+        <a className="text id" href={href(runPath(run.id, run.failure?.task))}>
+          {run.id}
+        </a>{" "}
+        failed <Ago time={run.ended ?? run.created} />{" "}
+        <span className="quiet">{paramsText(run)}</span>
+      </p>
+      <RerunButton run={run} text="Retry…" />
+    </div>
   )
 }
 

@@ -80,6 +80,7 @@ function overview(workflows: WorkflowSummary[], running: Run[] = []): Overview {
     jobs: [],
     held: 0,
     failed_backfills: [],
+    failed_runs: [],
     outdated: {},
     to_repair: {},
     conditions: [],
@@ -219,7 +220,7 @@ describe("a run that waits", () => {
       why: "max_active_runs: 1 of 1 active",
       isStuck: false,
     })
-    const explained = explainWait(waiting, explain("queue-limit", "the run is queued: x"), NOW)
+    const explained = explainWait(waiting, explain("queue-limit", "x"), NOW)
     expect(explained).toMatchObject({ why: "x", isStuck: false })
   })
 
@@ -276,8 +277,8 @@ test("a workflow's dates are together, without backfills whose dates are shown e
     { ...none, failed: 1 },
   ]
   const to_repair = { c: failed, d: failed, "a/eu": outdated, a: failed }
-  expect([...groupDates({ failed_backfills, to_repair }, ["d"])]).toEqual([
-    ["a", { backfills: [backfill("a", 2)], toRepair: [["a/eu", outdated]] }],
-    ["c", { backfills: [], toRepair: [["c", failed]] }],
+  expect([...groupDates({ failed_backfills, failed_runs: [], to_repair }, ["d"])]).toEqual([
+    ["a", { runs: [], backfills: [backfill("a", 2)], toRepair: [["a/eu", outdated]] }],
+    ["c", { runs: [], backfills: [], toRepair: [["c", failed]] }],
   ])
 })

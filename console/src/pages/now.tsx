@@ -74,7 +74,7 @@ export function NowPage() {
     <ConditionItem key={`${each.kind}/${each.subject}`} condition={each} />
   ))
   const dates = groupDates(
-    data ?? { failed_backfills: [], to_repair: {} },
+    data ?? { failed_backfills: [], failed_runs: [], to_repair: {} },
     present.trouble.map(({ name }) => name),
   )
   const dated = [...dates].filter(([name]) => !present.trouble.some((each) => each.name === name))

@@ -41,7 +41,7 @@ export function UserActionButton({ action, workflow = "" }: UserActionProps) {
   }
 }
 
-export function DeclareLost(props: { workflow: string; run: string; task: string }) {
+function DeclareLost(props: { workflow: string; run: string; task: string }) {
   const { workflow, run, task } = props
   return (
     <Again

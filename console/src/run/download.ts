@@ -1,6 +1,6 @@
 import { address, readLines } from "../api/http"
 import type { Attempt } from "../api/types"
-import type { LogPiece } from "./log_lines"
+import { type LogPiece, omitted } from "./log_lines"
 import { STREAMS } from "./use_log"
 
 /** Small enough to arrive before the request's timeout over a slow connection. */
@@ -22,7 +22,9 @@ export function saveFile(name: string, parts: BlobPart[], type = "text/plain"): 
   setTimeout(() => URL.revokeObjectURL(url), 60_000)
 }
 
-/** Saves all that an attempt has written, stdout before stderr. Throws a Problem. */
+const mark = (stream: string, text: string) => `\n[${stream}: ${text}]\n`
+
+/** Saves all that an attempt has written, stdout before stderr, and marks what is missing. */
 export async function downloadLog(
   run: string,
   { task, attempt }: Attempt,
@@ -35,8 +37,13 @@ export async function downloadLog(
       const query = { task, attempt, stream, offset, limit: PIECE_BYTES }
       const pieces = await readLines<LogPiece>(address(["runs", run, "logs"], query))
       const next = pieces.at(-1)?.next ?? offset
-      if (next <= offset) break
-      for (const piece of pieces) texts.push(piece.text)
+      const isEnd = next <= offset
+      for (const { skipped, text, note } of pieces) {
+        if (skipped > 0) texts.push(mark(stream, omitted(skipped)))
+        texts.push(text)
+        if (isEnd && note) texts.push(mark(stream, note))
+      }
+      if (isEnd) break
       sum += next - offset
       offset = next
       onBytes(sum)

@@ -3,7 +3,6 @@ import { cancelTask } from "../api/changes"
 import type { Attempt, Run, Task } from "../api/types"
 import { count } from "../parts/text"
 import { took } from "../parts/time"
-import { DeclareLost } from "../parts/user_action"
 import { RetryFailed } from "../rerun/failed_elements"
 import { RerunButton } from "../rerun/rerun"
 import { href, outputPath } from "../routes/hash"
@@ -216,7 +215,6 @@ function TaskInspector(props: InspectorProps) {
           now={now}
         />
       )}
-      {silent && <DeclareLost workflow={run.workflow} run={run.id} task={task.name} />}
       {task.attempts.length > 1 && !otherMember && (
         <Attempts attempts={task.attempts} shown={attempt} onAttempt={onAttempt} />
       )}

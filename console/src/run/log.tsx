@@ -25,8 +25,6 @@ import { forgetOlder, newerBytes, readOlder, STREAMS, type Target, useLog } from
 import "./log.css"
 
 /** The API says so when a server had to answer for the worker. */
-const UNANSWERED = /^(.+) does not respond: its/
-const COPIED = "Showing the servers' copy because $1 isn't responding. Its"
 
 interface LogProps {
   run: string
@@ -249,7 +247,7 @@ export const Log = memo(function Log(props: LogProps) {
                 : "No output."}
           </p>
         )}
-        {note && <p className="log-empty">{note.replace(UNANSWERED, COPIED)}</p>}
+        {note && <p className="log-empty">{note}</p>}
       </div>
     </div>
   )

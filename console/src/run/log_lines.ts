@@ -22,6 +22,9 @@ export interface LogPiece {
   rank?: number | null
 }
 
+export const omitted = (skipped: number): string =>
+  `${bytes(skipped)} omitted because the log was too long`
+
 export interface LogLine {
   /** With its escape sequences. It begins with a carriage return if it was written over. */
   text: string
@@ -103,8 +106,7 @@ export function append(log: StreamLog, pieces: LogPiece[]): StreamLog {
   for (const piece of pieces) {
     note = piece.note
     if (piece.skipped > 0) {
-      const text = `${bytes(piece.skipped)} omitted because the log was too long`
-      lines.push({ text, style: PLAIN, isGap: true })
+      lines.push({ text: omitted(piece.skipped), style: PLAIN, isGap: true })
       isOpen = false
     }
     if (piece.text) {

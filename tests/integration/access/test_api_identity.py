@@ -109,6 +109,12 @@ def test_every_write_is_recorded_with_its_operation_and_target(tmp_path):
         ]  # fmt: skip
         assert await audit(node, target=run) == [("anna", "cancelRun", run, 1)]
         assert await audit(node, who="user") == []
+        await node.client.delete(KEY)
+        await node.client.put("/api/v1/kv/app/a", content=b"x")
+        await node.client.delete("/api/v1/kv?prefix=app/")
+        assert [row[1:3] for row in await audit(node, who="anna") if "delete" in row[1]] == [
+            ("deleteKey", KEY.removeprefix("/api/v1/kv/")), ("deleteKeys", "app/*"),
+        ]  # fmt: skip
 
     play(tmp_path, scenario)
 

@@ -115,7 +115,7 @@ EXPECTED = {
     "GET /api/v1/note-sync/servers",
     "GET /api/v1/interpreters", "POST /api/v1/interpreters", "GET /api/v1/interpreters/{id}",
     "DELETE /api/v1/interpreters/{id}", "GET /api/v1/interpreters/kernels",
-    "GET /api/v1/interpreters/copies",
+    "GET /api/v1/interpreters/copies", "GET /api/v1/interpreters/activity",
     "GET /api/v1/interpreters/sessions", "POST /api/v1/interpreters/sessions",
     "PATCH /api/v1/interpreters/sessions/{id}", "DELETE /api/v1/interpreters/sessions/{id}",
     "POST /api/v1/workbench", "GET /api/v1/interpreters/secrets",

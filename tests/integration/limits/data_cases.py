@@ -106,6 +106,7 @@ async def interpreters(api):
         "listKernels",
         "listNoteSecrets",
         "listWorkingCopies",
+        "getInterpreterActivity",
         "listNoteSessions",
     ):
         await api.check(operation)

@@ -82,6 +82,8 @@ async def test_a_held_version_gets_only_the_requests_that_name_it():
         by_version = INFER.replace("/infer", "/versions/2/infer")
         for request in (f"{INFER}\nGrampus-Revision: 2", by_version):
             assert (await ground.ask(request, b"abc")).body == b"next"
+        preflight = f"{INFER}\nGrampus-Revision: 2\nGrampus-Preflight: true"
+        assert (await ground.ask(preflight, b"abc")).status == 500
         counts = counts_of(ground, 2)
         assert (counts.requests, counts.pinned, counts.pinned_failed) == (2, 2, 2)
         assert (await ground.ask(f"{INFER}\nGrampus-Revision: 3", b"abc")).status == 503

@@ -82,6 +82,7 @@ def run_preflight(
     blobs = {}
 
     async def ask(call):
+        assert "Grampus-Preflight" in call.credentials
         version = live if call.credentials["Grampus-Revision"] == "1" else new
         return version.answer(call, rows[0].tolist())
 

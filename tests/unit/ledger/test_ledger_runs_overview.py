@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Retry, Schedule, Shell, Task, Workflow
 from grampus.ledger.runs.commands import (
@@ -16,6 +17,7 @@ from grampus.ledger.runs.commands import (
     pack_definition,
 )
 from grampus.ledger.runs.queries.overview import overview
+from grampus.ledger.runs.queries.overview.failed_runs import LISTED_MS, list_failed_runs
 from grampus.ledger.runs.views import FailingView, OverviewView, RunSelection
 from tests.support.worlds.runs_book import Book
 
@@ -55,6 +57,28 @@ def test_a_workflow_fails_from_the_first_failure_after_a_success_until_the_next_
     assert (found.run.id, found.since, found.in_a_row) == ("r4", 300, 2)
     finish(book, "r6", SUCCEEDED)
     assert failing(book.queries.overview()) is None
+
+
+def test_a_failure_is_listed_until_a_run_with_the_same_params_follows() -> None:
+    book = Book()
+
+    def start(run: str, region: str) -> None:
+        book.do(SubmitRun(1, run, "w", 1, f'{{"region":"{region}"}}'.encode(), "x", 0, 1))
+
+    def listed(now: int = 100) -> list[str]:
+        return [run.id for run in list_failed_runs(book.queries, ALL_NAMES, now)]
+
+    for run, region in ("r1", "south"), ("r2", "south"), ("r3", "east"):
+        start(run, region)
+        book.end(book.start(run)[0], FAILED, at=50, when=50)
+    assert listed() == ["r3", "r2"]
+    start("r4", "east")
+    book.end(book.start("r4")[0], SUCCEEDED, at=60, when=60)
+    assert (failing(book.queries.overview()), listed()) == (None, ["r2"])
+    start("r5", "south")
+    assert listed() == []
+    book.do(CancelRun(70, "r5", "ann"))
+    assert (listed(49 + LISTED_MS), listed(50 + LISTED_MS)) == (["r2"], [])
 
 
 def test_failing_workflows_are_first_and_the_rest_is_counted(monkeypatch) -> None:  # type: ignore[no-untyped-def]

@@ -212,7 +212,7 @@ class _Request:
 
     def _wrap(self, data: bytes, command: object, tried: str) -> bytes:
         scope = self._scope
-        target, at = "keys", self._parts.backend.clock.now()
+        target, at = scope.get(TARGET) or "keys", self._parts.backend.clock.now()
         if isinstance(command, As):  # from `recording.record`
             target, data = command.target, b""
         elif command is not None:

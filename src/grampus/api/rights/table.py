@@ -199,6 +199,7 @@ RULES: dict[str, Rule] = {
     **_rows(AUTHOR, On.ANY, "startInterpreter", "listNoteSecrets", "reportWorkingCopy"),
     **_rows(VIEWER, On.OWN, "listInterpreters", "getInterpreter", tasks=AUTHOR),
     **_rows(VIEWER, On.OWN, "listWorkingCopies", "listNoteSessions", tasks=AUTHOR),
+    **_rows(VIEWER, On.OWN, "getInterpreterActivity", tasks=AUTHOR),
     **_rows(AUTHOR, On.OWN, "stopInterpreter", "openNoteSession", "changeNoteSession"),
     **_rows(AUTHOR, On.OWN, "deleteNoteSession"),
 }

@@ -31,6 +31,7 @@ from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.date_states.summary import count_states, left_behind
 from grampus.ledger.dates.queries import list_failed_backfills
 from grampus.ledger.restores.queries import count_held_users, list_held
+from grampus.ledger.runs.queries.overview.failed_runs import list_failed_runs
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import FailingView, OverviewView, RunSelection, WorkflowSummary
 
@@ -65,7 +66,10 @@ async def _encode_overview(backend: Backend, rights: Rights) -> bytes:
     visible = rights.visible
     view = await backend.reads.query(RunQueries.overview, visible)
     failed = [each.failing.run for each in view.workflows if each.failing]
-    runs = (*failed, *view.running.runs, *view.waiting.runs, *view.jobs)
+    shown = {run.id for run in failed}
+    others = await backend.reads.query(list_failed_runs, visible, backend.clock.now())
+    others = [run for run in others if run.id not in shown]
+    runs = (*failed, *others, *view.running.runs, *view.waiting.runs, *view.jobs)
     held = sum(visible.has(each.workflow) for each in await backend.reads.query(list_held))
     if visible.is_all:
         held += await backend.reads.query(count_held_users)
@@ -76,6 +80,7 @@ async def _encode_overview(backend: Backend, rights: Rights) -> bytes:
     counts = count_states(await backend.reads.query(left_behind))
     counts = {name: each for name, each in counts.items() if visible.has(workflow_of(name))}
     dates = {
+        "failed_runs": [answers[run.id] for run in others],
         "failed_backfills": [FailedBackfillAnswer(**each._asdict()) for each in backfills],
         "outdated": {name: each["outdated"] for name, each in counts.items() if each["outdated"]},
         "to_repair": {name: DateCounts.model_validate(each) for name, each in counts.items()},

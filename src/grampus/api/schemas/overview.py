@@ -106,6 +106,11 @@ class OverviewAnswer(Answer):
     failed_backfills: list[FailedBackfillAnswer] = Field(
         default=[], description="Backfills that have ended or are paused with failures."
     )
+    failed_runs: list[RunAnswer] = Field(
+        default=[],
+        description="Runs that have failed within a day, and are the last with their params."
+        " Runs of a schedule's dates, sub-runs and those in `workflows` are left out.",
+    )
     outdated: dict[str, int] = Field(
         default={}, description="The number of outdated dates of each schedule that has any."
     )

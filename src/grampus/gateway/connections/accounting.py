@@ -97,7 +97,7 @@ class Accounting:
 
     def _count(self, status: int) -> None:
         tally, self._tally = self._tally, None
-        if tally is not None:
+        if tally is not None and not self.request.headers.is_preflight:
             tally.add(status, self.now() - self._arrived)
             if self._is_pinned:
                 tally.add_pinned(status)

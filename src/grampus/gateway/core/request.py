@@ -82,6 +82,8 @@ class Headers:
         self.revision: int | None = None
         #: True if the client itself has asked for a revision, as preflights and gates do.
         self.is_trial = False
+        #: True for a request of a preflight, which doesn't count as the service's traffic.
+        self.is_preflight = False
         self.upgrade = b""
         #: How a model reads the body: as CSV, and ignoring unknown inputs.
         self.is_csv = self.is_lenient = False
@@ -122,6 +124,8 @@ class Headers:
                     self.request_id = self.whole_id[:MAX_ID_BYTES]
                 case b"grampus-revision":
                     self.revision, self.is_trial = _read_revision(value.strip()), True
+                case b"grampus-preflight":
+                    self.is_preflight = True
                 case b"upgrade" if upgrades and _is_passed_upgrade(name, value):
                     self.upgrade = value.strip().lower()
                 case b"transfer-encoding":

@@ -58,6 +58,7 @@ class Calls:
         headers = headers | {
             "Authorization": f"Bearer {self._token}",
             "Grampus-Revision": str(revision.number),
+            "Grampus-Preflight": "true",
         }
         call = ServiceCall(service_path(self._service) + path, headers, body, timeout_s)
         reply = await self._ask(call)

@@ -82,7 +82,7 @@ class Vault:
         self.keys = keys = VaultKeys(data, queries, proposer, clock, entropy)
         self.locked, self.key_ids, self.advice = keys.locked, keys.ids, keys.advice
         self.backup_key, self.unlock = keys.backup_key, keys.unlock
-        self.check_lost = keys.check_lost
+        self.check_lost, self.needs_backup = keys.check_lost, keys.needs_backup
 
     def is_locked(self) -> bool:
         """Returns True if there are items that this server cannot decrypt."""

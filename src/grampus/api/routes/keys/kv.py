@@ -15,6 +15,7 @@ from fastapi import Depends, Header, Path, Query, Request, Response
 
 from grampus.api.dependencies import TheBackend, TheState, new_router
 from grampus.api.headers import header_of
+from grampus.api.identity.on_behalf import TARGET
 from grampus.api.notes.interpreter_heartbeats import with_heartbeats
 from grampus.api.problems import WRITES, HttpProblem, responses
 from grampus.api.requests.bodies import read_body
@@ -347,12 +348,14 @@ async def put_key(
 async def delete_key(
     backend: TheBackend,
     rights: TheRights,
+    request: Request,
     key: TheKey,
     if_match: IfMatch = None,
     if_none_match: IfNoneMatch = None,
 ) -> Response:
     check_write(rights, key)
     await check_break(rights, backend.keys, key)
+    request.scope[TARGET] = key.decode()
     if if_match is not None or if_none_match is not None:
         done = await write_if(backend.keys, key, DeleteOp(key), if_match, if_none_match)
         revision, count = done.revision, 1

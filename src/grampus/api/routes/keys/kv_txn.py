@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from fastapi import Query, Response
+from fastapi import Query, Request, Response
 
 from grampus.api.dependencies import TheBackend, new_router
+from grampus.api.identity.on_behalf import TARGET
 from grampus.api.problems import responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.responses import respond
@@ -104,6 +105,7 @@ async def change_keys(
 async def delete_keys(
     backend: TheBackend,
     rights: TheRights,
+    request: Request,
     prefix: Annotated[str, Query(description="The beginning of the keys. It can't be empty.")],
     limit: Annotated[
         int | None, Query(ge=1, le=NUMBER, description="Stop after so many keys. Default: all.")
@@ -113,6 +115,7 @@ async def delete_keys(
     check_key(start, "prefix")
     check_write(rights, start, is_prefix=True)
     await check_break(rights, backend.keys, start, end_of_prefix(start))
+    request.scope[TARGET] = f"{prefix}*"
     deleted = await backend.keys.delete_in_steps(start, limit)
     answer = KeyDeleted(revision=deleted.revision, deleted=deleted.count)
     return respond(answer, headers=revision_headers(backend.keys, deleted.revision))

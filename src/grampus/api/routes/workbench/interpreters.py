@@ -22,6 +22,7 @@ from grampus.api.notes.interpreters import (
     start_interpreter,
     wait_until_ready,
 )
+from grampus.api.notes.kernel_activity import ask_who_is_busy
 from grampus.api.notes.kernels import list_kernels
 from grampus.api.notes.note_sessions import NoteSession, StoredSession, new_uuid
 from grampus.api.notes.owners import Owner, TheOwner
@@ -34,6 +35,7 @@ from grampus.api.router import may_be_heavy
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.workbench.interpreters import (
     UUID_PATTERN,
+    InterpreterActivity,
     InterpreterAnswer,
     InterpreterList,
     InterpreterRequest,
@@ -132,6 +134,20 @@ async def start(
     setup = replace(setup, note=setup.note or body.note)
     run = await start_interpreter(state.backend, id, body.kernel, body.group, setup, body.idle)
     return respond(await _read(state, owner, id, prefer), 202, {"Location": f"/api/v1/runs/{run}"})
+
+
+@router.get(
+    "/activity",
+    operation_id="getInterpreterActivity",
+    summary="Show which interpreters are running a cell",
+)
+async def get_activity(state: TheState, owner: TheOwner) -> InterpreterActivity:
+    ids = [
+        view.id
+        for view in await state.backend.reads.query(list_interpreters)
+        if view.state is InterpreterState.READY and owner.sees(view.setup.person)
+    ]
+    return InterpreterActivity(busy=await ask_who_is_busy(state, ids))
 
 
 @router.get(

@@ -98,6 +98,12 @@ class InterpreterList(Answer):
     items: list[InterpreterAnswer]
 
 
+class InterpreterActivity(Answer):
+    busy: dict[str, bool] = Field(
+        description="Whether a cell is running, by the ID of each interpreter that has answered."
+    )
+
+
 class WorkingCopyAnswer(Answer):
     """The folder on a worker in which the cells and terminals of a person work."""
 
