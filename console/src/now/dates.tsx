@@ -63,17 +63,20 @@ export function DateLines({ dates, isMore = false }: { dates: Dates; isMore?: bo
 
 /** A failed run whose params no later run has had. */
 function FailedRun({ run }: { run: Run }) {
+  const params = paramsText(run)
   return (
-    <div className="failed-run">
+    <>
       <p>
-        <a className="text id" href={href(runPath(run.id, run.failure?.task))}>
-          {run.id}
-        </a>{" "}
-        failed <Ago time={run.ended ?? run.created} />{" "}
-        <span className="quiet">{paramsText(run)}</span>
+        Run <span className="id">{run.id}</span> failed <Ago time={run.ended ?? run.created} />
+        {params && ` with ${params}`}
       </p>
-      <RerunButton run={run} text="Retry…" />
-    </div>
+      <div className="buttons">
+        <RerunButton run={run} text="Retry…" isPrimary />
+        <a className="button" href={href(runPath(run.id, run.failure?.task))}>
+          View log
+        </a>
+      </div>
+    </>
   )
 }
 

@@ -16,8 +16,8 @@ from grampus.ledger.runs.commands import (
     SubmitRun,
     pack_definition,
 )
+from grampus.ledger.runs.queries.failed_runs import LISTED_MS, list_failed_runs
 from grampus.ledger.runs.queries.overview import overview
-from grampus.ledger.runs.queries.overview.failed_runs import LISTED_MS, list_failed_runs
 from grampus.ledger.runs.views import FailingView, OverviewView, RunSelection
 from tests.support.worlds.runs_book import Book
 

@@ -31,7 +31,7 @@ from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.date_states.summary import count_states, left_behind
 from grampus.ledger.dates.queries import list_failed_backfills
 from grampus.ledger.restores.queries import count_held_users, list_held
-from grampus.ledger.runs.queries.overview.failed_runs import list_failed_runs
+from grampus.ledger.runs.queries.failed_runs import list_failed_runs
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import FailingView, OverviewView, RunSelection, WorkflowSummary
 
