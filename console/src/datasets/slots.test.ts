@@ -1,6 +1,6 @@
 import { expect, test } from "vitest"
 import type { PartitionStrip } from "../api/types"
-import { findGaps, nameOf, rangeOf, toBars, toSlots } from "./slots"
+import { findGaps, nameOf, rangeOf, sumUp, toBars, toSlots } from "./slots"
 
 const tableOf = (
   names: string[],
@@ -51,3 +51,10 @@ test("a tick that loads the day before fills the gaps of the day before", () => 
 
 test("bars cover each slot once", () =>
   expect(toBars([3, 12], 4).join(" ")).toBe("3,5 6,8 9,11 12,12"))
+
+test("a date is a gap if one schedule's part of it is missing", () => {
+  const sizes = { "day=2026-03-01/region=eu": 2, "day=2026-03-02/region=eu": 4 }
+  const { slots } = toSlots({ sizes, outdated: [], missing: ["2026-03-02"], loader: null })
+  expect(findGaps(slots)).toEqual([[1, 1]])
+  expect(sumUp(slots, [0, 1])).toMatchObject({ missing: 1, mean: 3 })
+})

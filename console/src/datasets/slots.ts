@@ -18,8 +18,9 @@ export interface Slot {
   /** The number of the period, or the name of the partition. */
   key: number | string
   size: number
-  /** 0 for a gap. */
   partitions: number
+  /** A missing period can have partitions, if several schedules load the table. */
+  isMissing?: boolean
   isOutdated: boolean
 }
 
@@ -72,7 +73,7 @@ export function toSlots({ sizes, outdated, missing, loader }: PartitionStrip): S
   }
   for (const period of missing.flatMap((text) => readPeriod(text) ?? [])) {
     const number = numberOf(unit, period.time)
-    present.set(number, present.get(number) ?? gap(number))
+    present.set(number, { ...(present.get(number) ?? gap(number)), isMissing: true })
   }
   const slots = [...present].sort(([a], [b]) => a - b).map(([, slot]) => slot)
   const example = loader && readPeriod(loader.partition)
@@ -86,8 +87,8 @@ export function toSlots({ sizes, outdated, missing, loader }: PartitionStrip): S
 
 export function findGaps(slots: Slot[]): Span[] {
   const gaps: Span[] = []
-  for (const [at, { partitions }] of slots.entries()) {
-    if (partitions > 0) continue
+  for (const [at, { isMissing }] of slots.entries()) {
+    if (!isMissing) continue
     const open = gaps.at(-1)
     if (open?.[1] === at - 1) open[1] = at
     else gaps.push([at, at])
@@ -105,11 +106,12 @@ export function toBars([first, last]: Span, most: number): Span[] {
 
 export function sumUp(slots: Slot[], [first, last]: Span) {
   const some = slots.slice(first, last + 1)
-  const missing = some.filter(({ partitions }) => partitions === 0).length
+  const missing = some.filter(({ isMissing }) => isMissing).length
+  const filled = some.filter(({ partitions }) => partitions > 0).length
   const size = some.reduce((sum, slot) => sum + slot.size, 0)
   return {
     size,
-    mean: size / Math.max(1, some.length - missing),
+    mean: size / Math.max(1, filled),
     missing,
     partitions: some.reduce((sum, slot) => sum + slot.partitions, 0),
     outdated: some.filter(({ isOutdated }) => isOutdated).length,

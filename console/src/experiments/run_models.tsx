@@ -1,5 +1,5 @@
 import { useState } from "react"
-import { address, Problem, send } from "../api/http"
+import { address, read, send } from "../api/http"
 import { useMayAs } from "../api/me"
 import { ModelNameField } from "../models/name_field"
 import { PromoteButton } from "../models/promote"
@@ -50,9 +50,12 @@ async function register(name: string, run: string, model: string): Promise<null>
       body: { name, ...body },
       timeoutMs: TIMEOUT_MS,
     })
-  await ask("registered-models", {}).catch((error) => {
-    if (!(error instanceof Problem && error.message.includes("already exists"))) throw error
-  })
+  await ask("registered-models", {}).catch((error) =>
+    // That is no obstacle if the model exists.
+    read(address(["mlflow", "api", "2.0", "mlflow", "registered-models", "get"], { name })).catch(
+      () => Promise.reject(error),
+    ),
+  )
   await ask("model-versions", { source: `models:/${model}`, run_id: run, model_id: model })
   return null
 }

@@ -164,3 +164,25 @@ def test_roles_hide_the_schedule_but_not_the_dates():
     site.play("load", site.tick(2), {})
     assert listed(site, Visible(("sales",))) == [("2026-03-03", "2026-03-03", "")]
     assert listed(site, Visible(("load",))) == []
+
+
+def test_each_schedule_has_the_gaps_of_its_own_region():
+    site = Loaded()
+    site.publish("west", writes("*"), schedule=Schedule(cron="0 2 * * *", tz="Asia/Tokyo"))
+
+    def load(workflow, region, *days):
+        for day in days:
+            site.play(workflow, site.tick(day), {f"day=2026-03-0{day}/region={region}": "rows"})
+
+    def next_backfill():
+        strip = read_strip(site.queries(), "sales", ALL_NAMES)
+        return strip.missing, strip.loader.schedule
+
+    load("load", "eu", 1, 3)
+    load("west", "us", 1, 3)
+    assert next_backfill() == (["2026-03-02"], "west")
+    load("west", "us", 2)
+    assert next_backfill() == (["2026-03-02"], "load")
+    assert site.commands() == ["--from 2026-03-02 --to 2026-03-02"]
+    load("load", "eu", 2, 4)
+    assert dates(site) == [], "one schedule may be ahead of the other"

@@ -36,6 +36,16 @@ def read_period(name: str) -> Period | None:
     return Period("hour" if hour else "day" if day else "month", start)
 
 
+def labels_of(name: str) -> set[str]:
+    """Returns the levels of a partition's name apart from its date, such as `region=eu`."""
+    levels, period = name.split("/"), read_period(name)
+    return {
+        level
+        for at, level in enumerate(levels)
+        if period and read_period("/".join(levels[:at] + levels[at + 1 :])) == period
+    }
+
+
 def unit_of(periods: Collection[Period]) -> Unit:
     """A table that has only the first or the last day of each month is a monthly one."""
     units = {each.unit for each in periods}

@@ -8,12 +8,12 @@ import msgspec
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.datasets.partition_states import ABSENT
-from grampus.domain.datasets.periods import Unit, number_of, read_period, text_of
+from grampus.domain.datasets.periods import Unit, labels_of, number_of, read_period, text_of
 from grampus.domain.flow.dataset_gaps import Loads, Timeline, find_absent, join_gaps, line_up
 from grampus.domain.schedules.schedule import is_time_zone
 from grampus.domain.schedules.schedule_names import schedules_of, workflow_of
 from grampus.ids import content_hash
-from grampus.ledger.dataset_overview.loader import find_loader
+from grampus.ledger.dataset_overview.loader import Loader, find_loader, find_sharing_loaders
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.succeeded_ticks.apply import name_in_data
@@ -54,6 +54,8 @@ class Gaps(NamedTuple):
     #: The numbers of the missing periods, in their order.
     periods: list[int]
     newest: list[Gap]
+    #: The schedule that fills the newest gap. The caller may not be allowed to see it.
+    loader: Loader | None
 
     @property
     def missing(self) -> int:
@@ -89,13 +91,37 @@ def _decode(names: str) -> list[str]:
 
 def _find_gaps(queries: RunQueries, table: str, visible: Visible) -> Gaps | None:
     """A hidden schedule counts too, so everybody sees the same dates."""
-    db = queries.database
-    present, deleted = db.one(_NAMES, (table,))
+    present, deleted = queries.database.one(_NAMES, (table,))
     if (timeline := _line_up(present)) is None:
         return None
-    unit = timeline.unit
+    loader = find_loader(queries, table, ALL_NAMES)
+    sharing = find_sharing_loaders(queries, table) if loader and labels_of(loader.partition) else []
+    found = [_find_missing(queries, timeline, deleted, loader, visible)]
+    # Where each schedule loads its own region, the other regions of a date don't fill its gap.
+    for each in sharing:
+        labels = labels_of(each.partition)
+        own = _line_up(_with_labels(present, labels))
+        if own is not None and own.unit == timeline.unit:
+            found.append(_find_missing(queries, own, _with_labels(deleted, labels), each, visible))
+    if not (parts := [each for each in found if each]):
+        return None
+    periods = sorted({period for each in parts for period in each.periods})
+    newest = sorted({gap for each in parts for gap in each.newest}, reverse=True)
+    last_part = max(parts, key=lambda each: each.periods[-1])
+    return Gaps(timeline.unit, periods, newest[:MAX_LISTED], last_part.loader)
+
+
+def _with_labels(names: str, labels: set[str]) -> str:
+    kept = [name for name in _decode(names) if labels.issubset(name.split("/"))]
+    return msgspec.json.encode(kept).decode()
+
+
+def _find_missing(
+    queries: RunQueries, timeline: Timeline, deleted: str, loader: Loader | None, visible: Visible
+) -> Gaps | None:
+    db, unit = queries.database, timeline.unit
     loads, schedule, last = None, "", timeline.newest
-    if (loader := find_loader(queries, table, ALL_NAMES)) and is_time_zone(loader.tz):
+    if loader and is_time_zone(loader.tz):
         schedule = loader.schedule
         workflow = newest_version(queries, workflow_of(schedule))
         assert workflow is not None
@@ -121,4 +147,4 @@ def _find_gaps(queries: RunQueries, table: str, visible: Visible) -> Gaps | None
         if loads and visible.has(workflow_of(schedule)) and (dates := loads.backfill_range(gap)):
             command = f"grampus backfill start {schedule} --from {dates[0]} --to {dates[1]}"
         newest.append(Gap(text_of(unit, gap[0]), text_of(unit, gap[-1]), command))
-    return Gaps(unit, missing, newest[::-1]) if missing else None
+    return Gaps(unit, missing, newest[::-1], loader) if missing else None

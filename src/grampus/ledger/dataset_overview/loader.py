@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from grampus.domain.access.visible import Visible
+from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.schedules.schedule_names import schedules_of, time_zone_of, workflow_of
 from grampus.ledger.datasets.users import find_users
 from grampus.ledger.runs.former_names import present_name
@@ -20,6 +20,10 @@ WHERE {PRESENT} AND p.is_dated ORDER BY p.part DESC LIMIT 1
 _LAST_ENDED = """
 SELECT t.tick FROM run_tick t CROSS JOIN run r ON r.id = t.run
 WHERE t.workflow = ? AND r.ended IS NOT NULL ORDER BY t.tick DESC LIMIT 1
+"""
+_NEWEST_OF_EACH = f"""
+SELECT max(p.part), p.date, p.workflow, t.schedule FROM dataset_partition p
+CROSS JOIN run_tick t ON t.run = p.top WHERE {PRESENT} AND p.is_dated GROUP BY 3, 4 ORDER BY 3, 4
 """
 
 
@@ -50,6 +54,19 @@ def find_loader(queries: RunQueries, name: str, visible: Visible) -> Loader | No
         return None
     last = db.value(_LAST_ENDED, (workflow_of(schedule),))
     return Loader(schedule, zones[schedule], partition, tick, last)
+
+
+def find_sharing_loaders(queries: RunQueries, name: str) -> list[Loader]:
+    """Returns the schedules that have written partitions of a table, if there are several. `last`
+    is None, because one of them may be ahead of another."""
+    db, found = queries.database, []
+    for partition, tick, writer, schedule in db.query(_NEWEST_OF_EACH, (name,)):
+        zones = _read_zones(queries, present_name(db, writer), ALL_NAMES)
+        if len(zones) == 1:
+            (schedule,) = zones
+        if schedule in zones:
+            found.append(Loader(schedule, zones[schedule], partition, tick, None))
+    return found if len({each.schedule for each in found}) > 1 else []
 
 
 def _read_zones(queries: RunQueries, name: str, visible: Visible) -> dict[str, str]:

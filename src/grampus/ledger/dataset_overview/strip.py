@@ -41,5 +41,7 @@ def read_strip(queries: RunQueries, name: str, visible: Visible) -> Strip:
         outdated = db.query(_OUTDATED, (name, as_json(dates))) if dates else []
         loader = find_loader(queries, name, visible)
     gaps = read_gaps(queries, visible, name).get(name)
+    if gaps and gaps.loader and visible.has(workflow_of(gaps.loader.schedule)):
+        loader = gaps.loader
     missing = [text_of(gaps.unit, each) for each in gaps.periods] if gaps else []
     return Strip(sizes, [part for (part,) in outdated], missing, loader)
