@@ -128,3 +128,20 @@ def test_a_start_a_retry_and_a_backfill_run_what_they_show(site, tabs, tmp_path)
         dialog.get_by_label("region").fill("us")
         dialog.get_by_role("button", name="Start backfill").click()
         expect(page.get_by_role("main")).to_contain_text("region=us")
+
+
+def test_now_keeps_a_failure_until_its_own_params_have_run_again(site, tabs, tmp_path):
+    command = f"test -e {tmp_path}/{{{{ params.zone }}}}"
+    text = f"workflow: zones\nparams: {{zone: a}}\ntasks: {{load: {{shell: '{command}'}}}}"
+    (tmp_path / "east").touch()
+    with site.client() as client:
+        publish(client, tmp_path / "zones.yaml", text)
+        for zone in "south", "east":
+            client.wait(client.start("zones", {"zone": zone}).id)
+    page = tabs.open("/")
+    item = page.get_by_role("article").filter(has_text="zones")
+    expect(item).to_contain_text("with zone=south")
+    (tmp_path / "south").touch()
+    item.get_by_role("button", name="Retry…").click()
+    page.get_by_role("dialog").get_by_role("button", name="Retry").click()
+    expect(item).to_be_hidden()
