@@ -446,6 +446,17 @@ def test_a_task_writes_its_whole_result_if_it_cannot_write_a_draft(worker, monke
     assert (seen, worker.load(read)) == ([data], [A, B])
 
 
+def test_a_task_whose_disk_fills_up_removes_its_columns_and_waits(worker, monkeypatch):
+    def require_room(folder, size):
+        if len([*worker.scratch.iterdir()]) > 1:
+            raise OSError(errno.ENOSPC, "full")
+
+    monkeypatch.setattr(draft_writer, "require_room", require_room)
+    with pytest.raises(OSError, match="full"):
+        worker.finish(result_file([A, B]))
+    assert not [*worker.scratch.iterdir()]
+
+
 def test_the_index_describes_the_result(worker):
     data = result_file([A, B], b'{"like":1,"pickle":null,"part":0}', carried=("out",))
     read = worker.finish(data)
