@@ -250,7 +250,6 @@ def create_app(
     # coordinate through the others.
     first = (
         "getFolderChanges", "login", "addCalls", "openSession", "keepAlive", "closeSession",
-        "listKeys",
     )  # fmt: skip
     app.router.routes.sort(key=lambda each: getattr(each, "operation_id", "") not in first)
     problems.install(app)

@@ -86,7 +86,15 @@ async def coordination_requests(anna: Member, tokens: list[str]) -> list[bytes]:
         (anna.token, "Content-Type: text/plain", bodies[0]),
         (anna.token, "Accept-Encoding: gzip", json.dumps({"then": [{"get": {"prefix": ""}}]})),
     ]
+    lists = [
+        "", "prefix=/&limit=2&after=/a", "prefix=%C3%A4", "prefix=%FF", "prefix=a+b", "limit=0",
+        "limit=1001", "limit=+1", "limit=1&limit=2", "stale=true", f"after={'k' * 513}",
+    ]  # fmt: skip
+    headers = ["Grampus-Seen: x", "Grampus-Seen: h2:1", f"Last-Event-ID: {'1' * 21}"]
     return [
+        *(call("GET", f"kv?{query}", anna.token) for query in lists),
+        *(call("GET", "kv?prefix=/", token) for token in tokens),
+        *(call("GET", "kv?prefix=a", header=each) for each in headers),
         *(
             call(method, f"locks/{path}", *rest)
             for path, *rest in lock_cases
@@ -216,12 +224,14 @@ async def responses_in_trouble(node: Node, client: httpx.AsyncClient) -> list[by
             gate.opened.set()
             # The short path hands the request over, so it gets the headers of a later one.
             found.append(re.sub(rb"(?s)\r\n.*\r\n\r\n", b" ", await asking))
-    for method, path, body in (("POST", "kv:txn", txn_of("late")), ("POST", "locks/late", "")):
+    for method, path, body in (
+        ("POST", "kv:txn", txn_of("late")), ("POST", "locks/late", ""), ("GET", "kv?prefix=a", ""),
+    ):  # fmt: skip
         late = await add_user(node, f"late_{len(path)}", "author", "*")
         opened = await late.do("POST", "/sessions", {"name": "s", "ttl": 3_600_000})
-        path += "" if body else f"?session={opened['session']}"
+        path += f"?session={opened['session']}" if "locks" in path else ""
         with pytest.MonkeyPatch.context() as patch:
-            gate = Gate(node, patch, "propose")
+            gate = Gate(node, patch, "read_barrier" if method == "GET" else "propose")
             asking = asyncio.create_task(ask(client, call(method, path, late.token, body=body)))
             await gate.reached.wait()
             await revoke(node, late)
@@ -240,7 +250,7 @@ async def responses_in_trouble(node: Node, client: httpx.AsyncClient) -> list[by
         found.append(await ask(client, request("PUT", "a", body="123")[:-1]))
         patch.setattr(request_guard, "MAX_REQUESTS", 0)
         found.append(await ask(client, request("GET", "big")))
-    assert [status(each) for each in found] == [401, 401, 401, 401, 503, 500, 408, 429]
+    assert [status(each) for each in found] == [401, 401, 401, 401, 401, 503, 500, 408, 429]
     return found
 
 
@@ -299,6 +309,7 @@ def test_an_ordinary_client_needs_neither_h11_nor_the_router(tmp_path, monkeypat
                 put = await client.put(f"/api/v1/kv/{key}", content=b"2", headers=condition)
                 assert put.status_code == expected
         assert (await client.post("/api/v1/kv:txn", content=txn_of("c"))).json()["succeeded"]
+        assert len((await client.get("/api/v1/kv?limit=2")).json()["items"]) == 2
         session = await node.app.state.shared.backend.keys.open_session("s", 60_000)
         assert (await client.post(f"/api/v1/locks/x?session={session}&wait=20000")).json()["held"]
         assert (await client.delete(f"/api/v1/locks/x?session={session}")).status_code == 204

@@ -1,10 +1,11 @@
-"""Recognizes plain transactions and requests for locks, which go straight to their routes'
-functions."""
+"""Recognizes plain lists, transactions and requests for locks, which go straight to the functions
+of their routes."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from urllib.parse import parse_qsl
 
 from fastapi import Response
 
@@ -15,10 +16,12 @@ from grampus.api.identity.on_behalf import as_caller, is_stale, signs_keys
 from grampus.api.requests.bodies import parse_body
 from grampus.api.responses import respond
 from grampus.api.rights.rights import Rights
-from grampus.api.routes.keys import kv_sessions, kv_txn
+from grampus.api.routes.keys import kv, kv_sessions, kv_txn
+from grampus.api.schemas.base import PAGE, PAGE_LIMIT
 from grampus.api.schemas.keys.keys import TxnRequest
 from grampus.api.short_path.sender import Sender
-from grampus.api.short_path.shared import Unusual
+from grampus.api.short_path.shared import Unusual, read_seen
+from grampus.cluster.client_side.messages import View
 from grampus.ledger.access.acting import ACTING, Propose
 
 _TXN = b"/api/v1/kv:txn"
@@ -30,6 +33,7 @@ _LOCK = re.compile(
     rb"/api/v1/locks/(?P<name>[\w.~-]+)\?session=(?P<session>[1-9][0-9]{0,17})"
     rb"(?:&wait=(?P<wait>[0-9]{1,5}))?"
 )
+_COUNT = re.compile(r"[1-9][0-9]{0,5}")
 
 
 class Coordination:
@@ -45,6 +49,8 @@ class Coordination:
 
     async def answer(self, head: Head, body: bytes) -> Response:
         """Raises what the route raises, and Unusual if repeating the request does no harm."""
+        if head.method == b"GET":
+            return await self._list_keys(head)
         ACTING.set(self)
         if (head.method, head.target) == (b"POST", _TXN):
             return await self._change_keys(head, body)
@@ -63,6 +69,21 @@ class Coordination:
             await kv_sessions.give_up_lock(self._state.backend, rights, name, session)
             return Response(status_code=204)
         raise Unusual
+
+    async def _list_keys(self, head: Head) -> Response:
+        pairs = parse_qsl(head.target.partition(b"?")[2].decode(), keep_blank_values=True)
+        query, headers = dict(pairs), head.headers.by_name
+        if len(query) < len(pairs) or b"last-event-id" in headers:
+            raise Unusual
+        prefix, after = query.pop("prefix", ""), query.pop("after", "")
+        limit = query.pop("limit", str(PAGE))
+        if query or not _COUNT.fullmatch(limit) or int(limit) > PAGE_LIMIT:
+            raise Unusual
+        rights, view = self._rights_for("listKeys"), View(False, read_seen(head, self._state))
+        response = await kv.list_keys(self._state, rights, view, prefix, int(limit), after)
+        if not self._sender.is_current():
+            raise Unusual
+        return response
 
     async def _change_keys(self, head: Head, body: bytes) -> Response:
         if head.headers.by_name.get(b"content-type", _JSON) != _JSON or len(body) > _MAX_TXN_BYTES:

@@ -14,7 +14,6 @@ from grampus.api.http.plain_connection import PlainConnection
 from grampus.api.http.plain_requests import (
     IF_MATCH,
     IF_NONE_MATCH,
-    SEEN,
     Head,
     encode_chunk,
     encode_headers,
@@ -37,13 +36,13 @@ from grampus.api.routes.runs.streams import SSE
 from grampus.api.schemas.keys.keys import encode_key
 from grampus.api.short_path.coordination import Coordination
 from grampus.api.short_path.sender import Sender
-from grampus.api.short_path.shared import ShortPath, Unusual
+from grampus.api.short_path.shared import ShortPath, Unusual, read_seen
 from grampus.api.short_path.watch_stream import WatchStream, read_watch
 from grampus.cluster.client_side.messages import Seen, View
 from grampus.cluster.server_side.write_batcher import error_of
 from grampus.domain.cluster.key_names import LOCKS
 from grampus.domain.service import INTERPRETER_KEYS
-from grampus.errors import GrampusError, NotFound
+from grampus.errors import GrampusError, NoQuorum, NotFound
 from grampus.http_client.author import NO_RUN, RUN_HEADER
 from grampus.ledger.commands import Refusal
 from grampus.ledger.keys.commands import Compare, Origin, PutOp, TxnDone, Written
@@ -129,10 +128,12 @@ class Handler:
                 raise Unusual
             elif head.target.startswith(_KEYS):
                 self._start_get()
-            elif head.target.startswith(_LIST):
-                self._start_watch()
-            else:
+            elif not head.target.startswith(_LIST):
                 raise Unusual
+            elif asked := read_watch(head):
+                self._start_watch(*asked)
+            else:
+                self._connection.spawn(self._coordinate(body))
         except (Unusual, GrampusError):
             self._hand_over()
 
@@ -142,7 +143,7 @@ class Handler:
         if (names_run and not self._sender.caller.run) or not self._keys.writes.is_running:
             raise Unusual
 
-    # transactions and locks
+    # lists, transactions and locks
 
     async def _coordinate(self, body: bytes) -> None:
         request = Coordination(self._path.state, self._sender, self._connection)
@@ -151,7 +152,8 @@ class Handler:
         except Unusual:
             self._hand_over()
         except (GrampusError, HttpProblem) as error:
-            if request.has_written:
+            # Repeating a write could do harm, and repeating a barrier would double the wait.
+            if request.has_written or (isinstance(error, NoQuorum) and self._sender.is_current()):
                 self._respond_error(error)
             else:
                 self._hand_over()
@@ -228,17 +230,8 @@ class Handler:
             raise Unusual
         check_key(key)
         check_read(self._sender.rights_for("getKey"), key)
-        self._key, self._seen = key, self._read_seen()
+        self._key, self._seen = key, read_seen(self._head, self._path.state)
         self._path.after_barrier(self._get, self._connection)
-
-    def _read_seen(self) -> Seen | None:
-        given = self._head.headers.by_name.get(SEEN)
-        if given is None:
-            return None
-        seen = kv.read_seen(given.decode())
-        if len(given) > kv.MAX_SEEN_LENGTH or seen.history != self._keys.history:
-            raise Unusual
-        return seen
 
     def _get(self, error: Exception | None) -> None:
         try:
@@ -267,12 +260,12 @@ class Handler:
 
     # watches
 
-    def _start_watch(self) -> None:
-        asked = read_watch(self._head)
-        if asked is None or self._path.state.notifier.is_closed:
+    def _start_watch(self, prefix: bytes, first: int | None) -> None:
+        if self._path.state.notifier.is_closed:
             raise Unusual
-        check_list(self._sender.rights_for("listKeys"), asked[0])
-        self._connection.spawn(self._open_watch(*asked, View(False, self._read_seen())))
+        check_list(self._sender.rights_for("listKeys"), prefix)
+        view = View(False, read_seen(self._head, self._path.state))
+        self._connection.spawn(self._open_watch(prefix, first, view))
 
     async def _open_watch(self, prefix: bytes, first: int | None, view: View) -> None:
         state, sender = self._path.state, self._sender

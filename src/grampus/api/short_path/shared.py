@@ -7,11 +7,13 @@ from collections.abc import Callable
 
 from grampus.api.dependencies import AppState
 from grampus.api.http.plain_connection import PlainConnection, start_task
-from grampus.api.http.plain_requests import encode_chunk
+from grampus.api.http.plain_requests import SEEN, Head, encode_chunk
 from grampus.api.http.request_guard import RequestGuard
 from grampus.api.identity.authentication import Authenticator
 from grampus.api.rights.rights import Rights
+from grampus.api.routes.keys import kv
 from grampus.api.routes.keys.watch_events import encode_page
+from grampus.cluster.client_side.messages import Seen
 from grampus.cluster.server_side.batch_pacer import BatchPacer
 from grampus.ledger.keys.queries import HistoryPage
 
@@ -24,6 +26,17 @@ AfterBarrier = Callable[[Exception | None], None]
 
 class Unusual(Exception):
     """The ordinary path has to answer this request."""
+
+
+def read_seen(head: Head, state: AppState) -> Seen | None:
+    """Raises InvalidInput and Unusual."""
+    given = head.headers.by_name.get(SEEN)
+    if given is None:
+        return None
+    seen = kv.read_seen(given.decode())
+    if len(given) > kv.MAX_SEEN_LENGTH or seen.history != state.backend.keys.history:
+        raise Unusual
+    return seen
 
 
 class ShortPath:

@@ -7,7 +7,7 @@ Rule: a key is the rest of the path, percent-decoded byte by byte: `/api/v1/kv/%
 
 from __future__ import annotations
 
-from collections.abc import Sized
+from collections.abc import Sequence, Sized
 from typing import Annotated
 from urllib.parse import unquote_to_bytes
 
@@ -50,11 +50,13 @@ from grampus.cluster.client_side.messages import Seen, View
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.consensus.interfaces import Stopped
 from grampus.domain.access.key_teams import name_of_key
+from grampus.domain.service import INTERPRETER_KEYS
 from grampus.errors import InvalidInput, NotFound, Problem
 from grampus.http_client.transport import HEARTBEAT_HEADER
 from grampus.ledger.keys.commands import DeleteOp, Origin, PutOp
 from grampus.ledger.keys.limits import KEY_LIMIT, VALUE_LIMIT
 from grampus.ledger.keys.queries import Page
+from grampus.ledger.keys.values import KeyValue
 
 router = new_router("/api/v1", tags=["keys"])
 
@@ -208,7 +210,9 @@ async def list_keys(
     check_list(rights, start)
     if not watch:
         page = await _read_page(keys, rights, start, limit, key_bytes(after, "query.after"), view)
-        found = page.items if view.stale else await with_heartbeats(shared.backend, page.items)
+        found: Sequence[KeyValue] = page.items
+        if not view.stale and INTERPRETER_KEYS.startswith(start[: len(INTERPRETER_KEYS)]):
+            found = await with_heartbeats(shared.backend, found)
         headers = revision_headers(keys, page.revision)
         body = encode_key_page(page.revision, found, page.more)
         return Response(body, headers=headers, media_type="application/json")
