@@ -119,7 +119,7 @@ cached()["client"].calls = 0
     [
         ("rates()['EUR'] = 2", "rates()['EUR']", "`first` changes `RATES` and `second` uses it"),
         ("rates()['EUR'] = 2", "RATES['NOK']", ""),
-        ("rates()['EUR'] = 2", "1", ""),
+        ("rates()['EUR'] = 2", "cached()", ""),
         ("rates().update(USD=2, token='a')", "rates()", ""),
         ("cached()['rate'] = 2", "cached()", "the cached result of `cached()`"),
         ("cached()['client'].calls += 1", "cached()", ""),
