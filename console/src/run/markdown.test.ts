@@ -32,6 +32,15 @@ test.each([
 )
 
 test.each([
+  ["a\n\n<!--\n\n# old\n\n- draft\n-->\n\nb", "paragraph(a)paragraph(b)"],
+  ["a\n<!-- one\n\ntwo -->\nb", "paragraph(a)paragraph(b)"],
+  ["<!-- hidden -->shown", "paragraph(shown)"],
+  ["<!-- open\n\nb", "paragraph(<!-- open)paragraph(b)"],
+])("%j shows only what is outside its comment", (source, expected) =>
+  expect(outline(parse(source))).toBe(expected),
+)
+
+test.each([
   "[a](javascript:alert(1))",
   "<img src=x onerror=ran()>",
   "<script>ran()</script>",

@@ -22,6 +22,7 @@ const MAX_DEPTH = 18
 const BREAK = /<br ?\/?>/y
 /** Its length is limited, so that many unclosed ones don't take long. */
 const COMMENT = /<!--.{0,2000}?-->/sy
+const MAX_BLOCK_COMMENT = 50_000
 const ARITHMETIC = /(?<=\d)\*\*?(?=\d)/y
 
 /** Makes a rule that reads `pattern` as one token. */
@@ -42,8 +43,22 @@ function keepDeepLine(state: StateBlock, line: number): boolean {
   return true
 }
 
+/** A comment that begins a line can contain blank lines, headings and lists. */
+function skipComment(state: StateBlock, line: number, end: number, silent: boolean): boolean {
+  const start = (state.bMarks[line] ?? 0) + (state.tShift[line] ?? 0)
+  if (!state.src.startsWith("<!--", start)) return false
+  const close = state.src.slice(start, start + MAX_BLOCK_COMMENT).indexOf("-->")
+  const after = start + close + "-->".length
+  let last = line
+  while (last < end && (state.eMarks[last] ?? 0) < after) last++
+  if (close < 0 || last === end || state.src.slice(after, state.eMarks[last]).trim()) return false
+  if (!silent) state.line = last + 1
+  return true
+}
+
 const parser = new MarkdownIt({ linkify: true })
 parser.block.ruler.before("table", "deep_line", keepDeepLine)
+parser.block.ruler.before("fence", "comment", skipComment, { alt: ["paragraph"] })
 parser.inline.ruler.before("autolink", "break", ruleFor(BREAK, "hardbreak"))
 parser.inline.ruler.before("autolink", "comment", ruleFor(COMMENT, "comment"))
 // In CommonMark, 2*3*4 would read 234.
