@@ -257,6 +257,11 @@ class StreamedResponse:
             content = self._response.read()
         return Response(self.status_code, self.headers, content)
 
+    def read_next(self, size: int) -> bytes:
+        """Returns fewer bytes only at the end of the body. Raises ExchangeFailed."""
+        with _translated_errors():
+            return self._response.read(size)
+
     def iter_bytes(self) -> Iterator[bytes]:
         """Yields the body as it arrives. Raises ExchangeFailed, also when the body is truncated."""
         response = self._response

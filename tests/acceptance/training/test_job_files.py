@@ -1,11 +1,15 @@
 """A job's files are its own, and don't vanish."""
 
+import io
 import os
 import subprocess
+import tarfile
 from pathlib import Path
 
 import pytest
 
+from grampus.cli.run.tracking import files
+from grampus.errors import NotFound
 from grampus.worker.visits.sshd import session_script
 from tests.support.processes.node import Ground, until
 
@@ -40,6 +44,24 @@ def test_each_trial_keeps_what_it_writes_above_its_folder(ground):
     done = submit(ground, "--max-kept", "1K", command="head -c 2000 /dev/zero >../big")
     assert done.returncode != 0
     assert "submit from the folder above" in done.stderr
+
+
+def test_many_files_of_any_size_come_in_one_request(ground, tmp_path, monkeypatch):
+    sizes = {f"out/é {size}": size for size in (0, 1, 511, 512, 513, 2**20 - 1, 2**20, 2**21 + 1)}
+    sizes |= {"outer": 600_000, "n" * 200: 600_000}
+    lines = [f"yes '{name}' | head -c {size} >'{name}'" for name, size in sizes.items()]
+    assert submit(ground, command="; ".join(["mkdir out", *lines])).returncode == 0
+    expected = {name: (f"{name}\n".encode() * (size // 5 + 1))[:size] for name, size in sizes.items()}
+    with ground.client() as client:
+        monkeypatch.setattr(type(client), "download_file", pytest.fail)
+        (run,) = client.runs(limit=1)
+        source = files._Source("job", "", client.files(run, "job"))
+        saved = files._download(client, run.id, [source], ["*"], str(tmp_path), False)
+        assert {name: path.read_bytes() for name, path in saved.items()} == expected
+        with tarfile.open(fileobj=io.BytesIO(client.read_file(run, "job", "out/"))) as folder:
+            assert sorted(folder.getnames()) == sorted(x for x in sizes if x.startswith("out/"))
+        with pytest.raises(NotFound, match="no files in other/"):
+            client.read_file(run, "job", "other/")
 
 
 def test_a_job_keeps_a_list_of_what_it_has_installed(ground):

@@ -69,18 +69,18 @@ class TrackingOperations(OutputOperations):
 
         `attempt`: the attempt number, starting at 1. Default: the last attempt that kept any files.
         """
-        return self._api.get(_files_path(run, task), TaskFiles, {"attempt": attempt})
+        return self._api.get(files_path(run, task), TaskFiles, {"attempt": attempt})
 
     def read_file(self, run: AnyRun, task: str, name: str, *, attempt: int | None = None) -> bytes:
         """Returns the content of one of the `files` of a task."""
-        path = f"{API}{_files_path(run, task)}/{quote(name, safe='')}"
+        path = f"{API}{files_path(run, task)}/{quote(name, safe='')}"
         return self._transport.request("GET", path, query={"attempt": attempt}).content
 
     def download_file(
         self, run: AnyRun, task: str, name: str, out: BinaryIO, *, attempt: int | None = None
     ) -> None:
         """Writes one of the `files` of a task to `out`, without loading it into memory."""
-        path, query = f"{API}{_files_path(run, task)}/{quote(name, safe='')}", {"attempt": attempt}
+        path, query = f"{API}{files_path(run, task)}/{quote(name, safe='')}", {"attempt": attempt}
         try:
             with self._transport.stream(path, query=query, read_timeout=DOWNLOAD_TIMEOUT_S) as body:
                 out.writelines(body.iter_bytes())
@@ -140,5 +140,5 @@ class TrackingOperations(OutputOperations):
         return found
 
 
-def _files_path(run: AnyRun, task: str) -> str:
+def files_path(run: AnyRun, task: str) -> str:
     return f"/runs/{run_segment(run)}/tasks/{segment(task)}/files"

@@ -36,6 +36,7 @@ from grampus.api.routes.runs.kept_files import (
     is_author,
     list_archives,
 )
+from grampus.api.routes.runs.kept_folders import TAR, read_tar
 from grampus.api.routes.runs.runs import RAW, TaskName, TheRun
 from grampus.api.schemas.runs.tracking import TaskFile, TaskFiles
 from grampus.api.signed_pages import PAGE_HEADERS, media_type, read_page_token, sign_page
@@ -45,6 +46,7 @@ from grampus.system.allowance import ITEM, spend
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
 
 _KIND = "files"
+_BYTES = {"schema": {"type": "string", "format": "binary"}}
 #: Ends the subject of an address that also leads to unlisted files.
 _OF_AUTHOR = "~all"
 Attempt = Annotated[
@@ -95,9 +97,11 @@ async def _list(backend: Backend, archives: Archives, base: str) -> TaskFiles:
     "/runs/{id}/tasks/{task}/files/{name:path}",
     operation_id="getTaskFile",
     summary="Read a file that a task has kept",
+    description="If the name ends with `/`, you get that folder as a tar archive. An empty name"
+    " gives you all files.",
     response_class=Response,
     responses={
-        200: {"content": {RAW: {"schema": {"type": "string", "format": "binary"}}}},
+        200: {"content": {RAW: _BYTES, TAR: _BYTES}},
         **responses("not-found", "ambiguous-id"),
     },
 )
@@ -113,6 +117,8 @@ async def get_file(
     await note_read(backend, caller_of(request), run, task)
     if not archives.hashes:
         raise NotFound(f"task {task} of run {run} has kept no files")
+    if name.endswith("/") or not name:
+        return await _send_folder(backend, archives, name)
     return await _send(backend, archives, name, RAW, {})
 
 
@@ -156,6 +162,14 @@ async def _find_file(backend: Backend, archives: Archives, name: str) -> KeptFil
     if name not in files:
         raise NotFound(f"the task has kept no file {name[:200]}")
     return files[name]
+
+
+async def _send_folder(backend: Backend, archives: Archives, folder: str) -> Response:
+    files = (await list_archives(backend.blobs, archives)).files
+    chosen = {name: kept for name, kept in files.items() if name.startswith(folder)}
+    if not chosen:
+        raise NotFound(f"the task has kept no files in {folder[:200] or 'its folder'}")
+    return StreamingResponse(read_tar(backend.blobs, chosen), media_type=TAR)
 
 
 async def _send(

@@ -9,7 +9,7 @@ from contextlib import suppress
 from fnmatch import fnmatchcase
 from functools import partial
 from pathlib import Path, PurePosixPath
-from typing import TYPE_CHECKING, Annotated, BinaryIO, NamedTuple
+from typing import IO, TYPE_CHECKING, Annotated, BinaryIO, NamedTuple
 
 import typer
 
@@ -22,6 +22,9 @@ from grampus.errors import NotFound, Refused, UsageError
 if TYPE_CHECKING:
     from grampus.sdk.answers.tracking import TaskFiles
     from grampus.sdk.client import Client
+
+#: From so many files on, a task's files come in one request, unless you want only some of them.
+_MANY_FILES = 10
 
 
 class _Source(NamedTuple):
@@ -122,12 +125,35 @@ def _download(
         for source in owners[name]
     }
     targets = {} if to == "-" else _targets(list(writers), Path(to), force)
+    for source in sources:
+        wanted_here = [each for each in source.files.items if source.folder + each.name in targets]
+        if len(wanted_here) == len(source.files.items) >= _MANY_FILES:
+            for name in _save_together(client, run, source, targets):
+                del writers[name]
     for name, write in writers.items():
         if to == "-":
             write(sys.stdout.buffer)
         else:
             save_file(targets[name], write)
     return targets
+
+
+def _save_together(client: Client, run: str, source: _Source, targets: dict[str, Path]) -> set[str]:
+    """Returns the files that it has saved."""
+    import shutil
+
+    from grampus.sdk.operations.kept_folders import read_all_files
+
+    saved: set[str] = set()
+
+    def save(name: str, content: IO[bytes]) -> None:
+        if target := targets.get(source.folder + name):
+            save_file(target, partial(shutil.copyfileobj, content))
+            saved.add(source.folder + name)
+
+    with suppress(NotFound):  # The request for the file itself then says what is missing.
+        read_all_files(client._transport, run, source.task, source.files.attempt, save)
+    return saved
 
 
 def _only_task(client: Client, run: str) -> str:
