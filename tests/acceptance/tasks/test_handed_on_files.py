@@ -227,7 +227,7 @@ def read(_):
 def ignored():
     read(write())
 """
-WRITE = 'Path("out").mkdir(exist_ok=True); Path("out/a.csv").write_text("new")'
+WRITE = 'Path("out").mkdir(exist_ok=True); Path("out", "a.csv").write_text("new")'
 
 
 @pytest.mark.parametrize(

@@ -277,7 +277,7 @@ def test_a_local_sub_workflow_adds_no_warning_about_ignore_files(tmp_path: Path)
         ("cd $DBT && cd conf && ls .. low.db", []),
         ("cd /tmp && ls .. top.db", []),
         ("cd; ls ..", []),
-        ("cd conf && cat low.db top.db ../top.db", ["low.db", "../top.db"]),
+        ("cd conf && cat low.db top.db ../top.db", ["conf/low.db", "top.db"]),
         ("(cd conf && ls ..) && cat top.db", ["top.db"]),
         ("echo cd conf; ls ..", [".."]),
     ],
@@ -286,8 +286,11 @@ def test_the_paths_of_a_command_follow_cd(tmp_path: Path, command: str, unsent: 
     text = f"workflow: plain\ntasks: {{a: {{shell: {json.dumps(command)}}}}}"
     files = {".gitignore": "*.db", "top.db": "", "conf/low.db": "", "flows/plain.yaml": text}
     write_files(tmp_path, FILES | files)
-    said = load_project(open_project(tmp_path))[0].notes
-    assert re.findall(r"(\S+?) isn't sent", "\n".join(map(str, said))) == unsent
+    try:
+        said = load_project(open_project(tmp_path))[0].notes
+    except InvalidInput as error:
+        said = error.problems
+    assert re.findall(r"(\S+?)(?:, which)? isn't sent", "\n".join(map(str, said))) == unsent
 
 
 NAMING = """
@@ -314,13 +317,12 @@ def other():
 
 @pytest.mark.parametrize("is_project", [True, False])
 @pytest.mark.parametrize(
-    ("given", "ignored", "missed"),
+    ("given", "ignored", "refused"),
     [
-        ({"code": "glob('data/*.csv')"}, "", "data/"),
-        ({"code": "open(f'data/{1}.csv')"}, "", "data/:data/empty/"),
-        ({"code": "open('data/a.csv', 'w')"}, "", ""),
+        ({"code": "glob('data/*.csv')"}, "", "data/a.csv"),
+        ({"code": "open(f'data/{1}.csv')"}, "", "data"),
         ({"code": "load_dotenv('.env')"}, "", ".env"),
-        ({"word": "data/*.csv"}, "", "data/"),
+        ({"word": "data/*.csv"}, "", "data/a.csv"),
         ({"word": ".env"}, "", ".env"),
         ({"word": ".env", "include": "include=['.env']"}, "", ""),
         ({"code": "glob('data/*.csv')", "include": "include=['data']"}, "", ""),
@@ -334,12 +336,12 @@ def other():
         ({"code": f"1\n{OTHER.format('data/a.csv', '.env')}"}, "", ".env"),
         ({"code": "'data/requirements.txt'"}, "", ""),
         ({"code": "open('data/empty/')"}, "", ""),
-        ({"code": "Path('data').glob('*.csv')"}, "", "data/:data/empty/"),
+        ({"code": "Path('data').glob('*.csv')"}, "", ""),
         ({"code": "Path(__file__).parent / 'data'"}, "data", ""),
         ({"code": "{'rows': 'other/*.csv', '*.csv': './', 'env': 'docs', 'out': ''}"}, "", ""),
     ],
 )
-def test_an_unsent_path_is_watched_or_refused(tmp_path, is_project, given, ignored, missed):
+def test_naming_a_file_that_is_not_sent_is_refused(tmp_path, is_project, given, ignored, refused):
     text = NAMING.format(**{"options": "", "code": "1", "include": "", "word": "x"} | given)
     files = {"w.py": text, "data/a.csv": "1", ".env": "", ".gitignore": "data\n.env\nenv\nout"}
     files |= {"env/pyvenv.cfg": "", "docs/a.md": "", "out": ""}
@@ -348,11 +350,12 @@ def test_an_unsent_path_is_watched_or_refused(tmp_path, is_project, given, ignor
     write_files(tmp_path, files)
     (tmp_path / "data/empty").mkdir()
     (tmp_path / "data/requirements.txt").touch()
-    if missed != ".env":
-        tasks = (task for each in load(tmp_path / "w.py") for task in each.workflow.tasks)
-        assert {task.env.get(UNSENT, "") for task in tasks} == {missed}
+    if not refused:
+        tasks = [task for each in load(tmp_path / "w.py") for task in each.workflow.tasks]
+        watched = "data/:data/empty/" if given.get("code", "").startswith("Path('data')") else ""
+        assert {task.env.get(UNSENT, "") for task in tasks} == {watched}
         return
-    with pytest.raises(InvalidInput, match=f"names {missed}, which .*`include`.*`exclude`"):
+    with pytest.raises(InvalidInput, match=f"names {refused}, which .*`include`.*`exclude`"):
         load(tmp_path / "w.py")
 
 

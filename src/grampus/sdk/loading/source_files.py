@@ -14,7 +14,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from grampus.domain.credential_files import find_credentials, is_hidden
+from grampus.domain.credential_files import find_credentials
 from grampus.domain.validation.locations import Locations, with_location
 from grampus.domain.workflow import Python, Workflow
 from grampus.errors import Problem
@@ -22,6 +22,7 @@ from grampus.sdk.checkout.file_rule import FILES_LIMIT, FileRule
 from grampus.sdk.loading.bundle import BUNDLE_LIMIT, list_files
 from grampus.sdk.loading.packages import ModuleLocation, imported_modules
 from grampus.sdk.loading.unsent_paths import (
+    PATH,
     UnsentPaths,
     describe_unsent,
     included_by,
@@ -129,16 +130,9 @@ class SourceFiles:
         modules: Collection[Path],
         exclusion: str,
     ) -> None:
-        def is_refused(text: str, name: str) -> bool:
-            """Tools skip a missing hidden file in silence, and nothing watches a service."""
-            if is_hidden(name) or text in self._too_large or workflow.service is not None:
-                return True
-            self.unsent_folders.update(unsent.folders_for(text, name))
-            return False
-
         found: dict[str, Problem] = {}
         for text, base in named:
-            if (name := unsent.find(text, base)) and is_refused(text, name):
+            if name := unsent.find(text, base):
                 message = f"a task names {describe_unsent(name, exclusion)}"
                 if text in self._too_large:
                     message = f"{text} is not sent to workers: {_NO_ROOM}. If tasks don't read it,"
@@ -155,7 +149,10 @@ class SourceFiles:
                 path = Path(os.path.abspath(self.folder / name))
                 if any(path.is_relative_to(x) or x.is_relative_to(path) for x in included):
                     continue
-                if is_refused(text, name):
+                # A word such as `data` may be no path at all. Nothing watches a service, though.
+                if not PATH.search(text) and workflow.service is None:
+                    self.unsent_folders.update(unsent.folders_below(name))
+                else:
                     message = f"the code names {describe_unsent(name, exclusion)}"
                     found.setdefault(name, Problem(message, display_path(str(module)), line))
         self.problems += [each for each in found.values() if each not in self.problems]

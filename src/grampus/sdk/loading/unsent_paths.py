@@ -1,8 +1,7 @@
 """Finds the paths that a workflow names, and that exist here although workers don't get them.
 
-A plain word such as `data` counts only in Python code, which builds paths from such words, and only
-if git ignores a folder of that name. Such a path may also be an output, or no path at all. A task
-that opens a missing file fails by itself, so workers only need to know the folders.
+A task would read such a path as nothing, so publishing refuses it. Python code also builds paths
+from plain words such as `data`. If git ignores a folder of that name, workers watch it instead.
 """
 
 from __future__ import annotations
@@ -73,14 +72,10 @@ class UnsentPaths:
                 text += "/"
         return self.find(text, base)
 
-    def folders_for(self, text: str, name: str) -> list[str]:
-        """Returns the folders that a task would list, given what `find` has made of `text`."""
-        path = self._folder / name
-        if path.is_dir():
-            below = (Path(parent) for parent, _, _ in islice(os.walk(path), _MAX_FOLDERS))
-            return [f"{each.relative_to(self._folder).as_posix()}/" for each in below]
-        has_folder = _PATTERN_IN_FOLDER.match(text) and "/" in name
-        return [f"{name.rpartition('/')[0]}/"] if has_folder else []
+    def folders_below(self, name: str) -> list[str]:
+        """Returns a folder that `find` has named, and the first of its own."""
+        below = islice(os.walk(self._folder / name), _MAX_FOLDERS)
+        return [f"{Path(each).relative_to(self._folder).as_posix()}/" for each, _, _ in below]
 
     def _is_missed(self, path: Path) -> bool:
         name = path.relative_to(self._folder).as_posix()
