@@ -52,7 +52,7 @@ def test_many_files_of_any_size_come_in_one_request(ground, tmp_path, monkeypatc
     lines = [f"yes '{name}' | head -c {size} >'{name}'" for name, size in sizes.items()]
     assert submit(ground, command="; ".join(["mkdir out", *lines])).returncode == 0
     expected = {
-        name: (f"{name}\n".encode() * (size // 5 + 1))[:size] for name, size in sizes.items()
+        name: (f"{name}\n" * (size // 5 + 1)).encode()[:size] for name, size in sizes.items()
     }
     with ground.client() as client:
         monkeypatch.setattr(type(client), "download_file", pytest.fail)

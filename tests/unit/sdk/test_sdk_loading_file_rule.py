@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from grampus.cli.submit.sent_files import select
+from grampus.errors import InvalidInput
 from grampus.sdk.deploying.reading import load_project, open_project
 from grampus.sdk.loading.load import load
 from grampus.sdk.loading.missing_code import files_of
@@ -72,8 +73,9 @@ def test_a_version_from_git_tags_travels_with_the_files(tmp_path: Path) -> None:
         assert b"describe-name: v1.2\n" in bundle.read(".git_archival.txt")
 
 
-def test_apply_mentions_the_unsent_files_that_the_code_names(tmp_path: Path) -> None:
+def test_apply_refuses_to_leave_out_files_that_the_code_names(tmp_path: Path) -> None:
     flow = "workflow: w\ntasks: {a: {python: 'jobs:run'}}"
     code = "def run(): open('conf/params.yml')"
     write_files(tmp_path, {"w.yaml": flow, "jobs.py": code, "conf/params.yml": ""})
-    assert "the code mentions conf/params.yml" in str(load(tmp_path / "w.yaml")[0].notes)
+    with pytest.raises(InvalidInput, match=r"jobs.py:1: the code names conf/params.yml"):
+        load(tmp_path / "w.yaml")
