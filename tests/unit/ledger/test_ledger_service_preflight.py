@@ -113,7 +113,7 @@ def test_a_rejection_needs_no_certain_words_to_be_overridden(kind):
     book.set(2)
     book.settle()
     assert book.service().actions == ()
-    book.do(msgspec.structs.replace(book.verdict(kind), reason="no"))
+    assert book.do(msgspec.structs.replace(book.verdict(kind), reason="no")) == 0
     assert book.service().actions == ("retry", "finish")
     book.by_hand("finish")
     assert (book.phases()[-1], book.service().actions) == ({2}, ())
