@@ -80,7 +80,7 @@ def test_a_cached_result_depends_on_them(user):
 
 
 def test_only_the_module_of_a_task_with_other_packages_may_fail_to_import(user):
-    flow = FLOW.replace("import steps", "import training\nimport steps")
+    flow = FLOW.replace("import steps", "import training\nimport steps\nALL = [training]")
     calls = "training.fit(), steps.look(1), steps.draw()"
     training = TRAINING.replace("OPTIONS", f"python={sys.executable!r}")
     ended = run(user, "mixed", calls, flow=flow, training=training)

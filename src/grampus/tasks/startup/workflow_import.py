@@ -13,7 +13,7 @@ from grampus.domain.definition.workflow_module import FOREIGN_MODULES, WORKFLOW_
 
 def import_workflow(env: Mapping[str, str]) -> None:
     """`env` is the task's. A statement is left out only if it fails in the module of a task that
-    has other packages."""
+    has other packages, or needs such a statement."""
     name = env.get(WORKFLOW_MODULE)
     if not name or name in sys.modules:
         return
@@ -50,6 +50,8 @@ def _resume(name: str, frame: FrameType, line: int, foreign: list[str]) -> None:
             code = compile(ast.Module([statement], []), file, "exec", flags, dont_inherit=True)
             try:
                 exec(code, namespace)
+            except NameError:
+                pass  # It needs a statement that was left out.
             except Exception as error:
                 if _running_modules(error).keys().isdisjoint(foreign):
                     del sys.modules[name]
