@@ -77,7 +77,7 @@ def test_requests_are_sent_in_their_own_format():
 
 def test_a_refused_example_is_reported_with_the_models_error():
     refusal = ServiceReply(400, b'{"error": "area is missing"}')
-    has_passed, reason = judge_example("price", "the example", [refusal])
-    assert not has_passed
-    assert reason.startswith("it refused the example (area is missing). To serve it anyway")
+    verdict = judge_example("price", "the example", [refusal])
+    assert not verdict.has_passed
+    assert verdict.reason.startswith("it refused the example (area is missing). To serve it anyway")
     assert judge_example("price", "the example", [refusal, ServiceReply(200, b"")]).has_passed

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING
 
-from grampus.consensus.peers.connections import Peers
-from grampus.consensus.raft.replica import RaftReplica
 from grampus.domain.cluster.member import Member
 from grampus.errors import NoQuorum
 from grampus.protocol import Message, ReadLog, Traffic
 from grampus.protocol.visits import VisitRequest
 from grampus.rpc.address import address
 from grampus.server.node_port.leader_handler import LeaderRequest
+
+if TYPE_CHECKING:
+    from grampus.consensus.peers.connections import Peers
+    from grampus.consensus.raft.replica import RaftReplica
 
 
 class PeerLeaderClient:
