@@ -66,6 +66,11 @@ def test_every_kind_of_change_reaches_later_tasks(client, start):
     assert printed(client, rerun, "last") == printed(client, run, "last")
 
 
+def test_a_task_keeps_an_earlier_file_that_it_names_exactly(client, start):
+    run = start(a="echo 1 > model; echo 2 > other", b={"shell": "true", "files": ["model", "o*"]})
+    assert [each.name for each in client.files(run, "b").items] == ["model"]
+
+
 def test_only_a_successful_attempt_hands_on_its_files(client, start):
     flaky = {
         "shell": "echo b >> log; [ $GRAMPUS_ATTEMPT = 2 ]",
@@ -84,6 +89,8 @@ ELEMENTS = {"shell": "echo {{ item }} | tee -a log > part-{{ item }}; echo 0 > s
         ("echo 3 >> log; cat part-* same", ["1", "2", "0"]),
         ("echo 3 > log; cat log", ["3"]),
         ("cat log", None),
+        ("mv log result", None),
+        ("expr $(cat log) + 1", None),
         ("echo 3 >> log; wc -l log", None),
         ("sort -o log log; echo 3 > log", None),
     ],
@@ -108,10 +115,10 @@ def test_a_published_log_or_output_fails_no_run(client, start):
     for number in "12":
         run = start(
             {"etl.log": "old\n", "report": "old\n"},
-            a="echo a >> etl.log; echo $GRAMPUS_RUN > report",
+            a="echo a >> etl.log; echo old > report; echo $GRAMPUS_RUN >> report",
             b="echo b >> etl.log; cat report",
         )
-        assert printed(client, run, "b") == [run.id], number
+        assert printed(client, run, "b") == ["old", run.id], number
 
 
 @pytest.mark.parametrize("change", ["echo 2 > mark", "echo 2 >> mark", "rm mark"])
@@ -184,6 +191,30 @@ def test_functions_share_a_database_however_they_start(ground, client, options, 
         run = client.start(file, wait=True)
         assert (run.state, run.warnings) == ("SUCCEEDED", ()), run.reason
         assert client.result(run, "last.0" if flow else "last") == 4
+
+
+REUSED = """
+import os
+from pathlib import Path
+from grampus import task, workflow
+
+@task
+def link():
+    os.symlink("/usr", "rates")
+
+@task(reuse=True)
+def look(is_reading):
+    return is_reading and Path("rates").read_text()
+
+@workflow
+def reused():
+    look.options(after=[link()], max_parallel=1).map([False, True])
+"""
+
+
+def test_each_attempt_that_would_reuse_a_process_is_watched(ground, client):
+    run = client.start(ground.write("reused.py", REUSED), wait=True)
+    assert "it read rates, but link has made it a link" in run.reason
 
 
 RETURNED = """

@@ -2,6 +2,7 @@
 
 import os
 
+import msgspec
 import pytest
 
 from grampus.domain.training.folder_changes import (
@@ -17,7 +18,8 @@ from grampus.domain.training.folder_changes import (
     unsent_folders,
 )
 from grampus.tasks.failure import TaskFailure
-from grampus.worker.staging.handover.doubtful_files import DoubtfulReads, describe_content
+from grampus.worker.staging.handover.doubtful_files import DoubtfulFile, DoubtfulReads
+from grampus.worker.staging.handover.own_changes import OwnChanges
 from grampus.worker.staging.handover.placing import place
 
 
@@ -53,6 +55,16 @@ def test_the_largest_archives_give_way():
     assert "files(a)" in paths["x"].doubt
 
 
+def test_appending_to_a_file_that_was_too_large_leaves_it_unavailable(tmp_path):
+    large = {"log": Change("", "1", "log")}
+    placed = place(str(tmp_path), merged(large, sizes=(MAX_HANDED_BYTES + 1, 1, 1)), str)
+    (tmp_path / "log").write_bytes(STAND_IN + b"row\n")
+    own = OwnChanges(str(tmp_path), "", placed, str)
+    own.find((), None)
+    appended = msgspec.msgpack.decode(own.encode({}), type=dict[str, Change])
+    assert "files(a)" in merged(large, appended, sizes=(MAX_HANDED_BYTES + 1, 1, 1))["log"].doubt
+
+
 @pytest.mark.parametrize("names", [["../x"], ["/x"], ["x", "x/y"], ["x/y", "x"]])
 def test_an_impossible_path_fails_the_task(tmp_path, names):
     with pytest.raises(TaskFailure):
@@ -66,7 +78,7 @@ def test_unsent_folders_are_inside_the_working_folder():
 @pytest.mark.parametrize("is_read", [True, False])
 def test_the_next_worker_goes_by_the_time_of_the_last_access(tmp_path, is_read):
     (path := tmp_path / "log").write_bytes(STAND_IN)
-    reads = DoubtfulReads([describe_content("log", "", str(path))])
+    reads = DoubtfulReads([DoubtfulFile("log", "")])
     reads.start(str(tmp_path), tmp_path / "records")
     reads.close()
     if is_read:

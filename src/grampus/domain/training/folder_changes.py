@@ -18,6 +18,8 @@ from grampus.domain.training.unlisted_files import MAX_UNLISTED_BYTES, UNLISTED
 CHANGES_MEMBER = UNLISTED + ".grampus-changes"
 #: Versions other than those of `version_of`. `AS_PUBLISHED` includes being absent.
 AS_PUBLISHED, DELETED, FOLDER, UNAVAILABLE = "", "deleted", "folder", "unavailable"
+#: What appending to an unavailable file gives.
+STILL_UNAVAILABLE = "still unavailable"
 #: The content of a file that is unavailable. A task may append to it or replace it.
 STAND_IN = b"[Grampus could not hand on what earlier tasks have written to this file]\n"
 #: How many bytes of archives, and the changes of how many tasks and elements, one attempt gets.
@@ -70,7 +72,7 @@ class Inherited(NamedTuple):
     #: Where its content is; "" if it has none, or gets `STAND_IN`.
     archive: str = ""
     member: str = ""
-    #: Why it got `STAND_IN`, at any time.
+    #: Why it gets `STAND_IN`.
     doubt: str = ""
 
 
@@ -99,8 +101,9 @@ def _apply(known: Inherited, change: Change, source: UpstreamArchive) -> Inherit
         return Inherited(UNAVAILABLE, task, doubt=_DISPUTED.format(known.task, task))
     if change.after == UNAVAILABLE:
         return Inherited(UNAVAILABLE, task, doubt=f"{task} {change.detail}")
-    archive = source.hash if change.detail else ""
-    return Inherited(change.after, task, archive, change.detail, known.doubt)
+    if change.after == STILL_UNAVAILABLE:
+        return Inherited(UNAVAILABLE, task, doubt=change.detail)
+    return Inherited(change.after, task, source.hash if change.detail else "", change.detail)
 
 
 def _within_limit(paths: dict[str, Inherited], sizes: Mapping[str, int]) -> dict[str, Inherited]:

@@ -88,8 +88,10 @@ class Packed(NamedTuple):
 
 
 class FolderChanges(Protocol):
-    #: The real paths of files that belong to earlier tasks, so that no pattern selects them.
+    #: The real paths of files that belong to earlier tasks, so only their exact names select them.
     untouched: set[str]
+    #: Those of them that nothing selects.
+    stand_ins: set[str]
 
     def encode(self, members: Mapping[str, zipfile.ZipInfo]) -> bytes: ...
 
@@ -106,11 +108,12 @@ def pack(
     """Writes the archive to `target`. `masks` has the secrets that no file may contain. It first
     calls `require_room` with the size of the files. Of `unlisted`, it takes those that nothing else
     selects. Raises OSError."""
-    search = _Search()
+    search, named = _Search(), list[str]()
     for source in sources:
         search.add(source)
+        named += [f"{source.folder}/{pattern}" for pattern in source.patterns]
     if changes is not None and changes.untouched:
-        search.drop(changes.untouched)
+        search.drop(changes.untouched.difference(map(os.path.realpath, named)) | changes.stand_ins)
     search.add_extras(extras)
     search.add_unlisted(unlisted)
     unlisted_sizes: dict[str, int] = {}

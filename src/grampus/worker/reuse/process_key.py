@@ -29,11 +29,11 @@ _encode = msgspec.msgpack.Encoder().encode
 
 
 def shared_process(
-    invocation: Invocation, process: Process, folder: str, cleanings: int = 0
+    invocation: Invocation, process: Process, folder: str, cleanings: int = 0, alone: str = ""
 ) -> SharedProcess:
     """Returns the description of the process that an attempt with `reuse` needs. `folder` is its
     working directory. `cleanings` counts how often its environment has lost added files, which an
-    earlier process may need."""
+    earlier process may need. `alone` names the attempt if it can't share a process."""
     made = plan(invocation.spec)
     task = made.task
     assert isinstance(task.action, Python)
@@ -42,7 +42,7 @@ def shared_process(
         invocation.version,
         invocation.bundle,
         invocation.upstream_changes,
-        invocation.doubtful_paths,
+        alone,
         task.action.call.partition(":")[0],
         sorted(invocation.secrets.items()),
         made.secret_files,

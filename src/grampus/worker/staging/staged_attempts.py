@@ -266,7 +266,9 @@ class StagedAttempts:
             assert staged.folder is not None
             seal = staged.dependencies.environment_seal if staged.dependencies else None
             cleanings = seal.cleanings if seal else 0
-            shared = shared_process(staged.invocation, process, staged.folder, cleanings)
+            # A process stays in the folder of its first attempt, and only that one is watched.
+            alone = staged.stem if staged.has_doubtful_files else ""
+            shared = shared_process(staged.invocation, process, staged.folder, cleanings, alone)
         return Launch(
             n=n,
             argv=process.argv,

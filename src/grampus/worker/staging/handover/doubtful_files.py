@@ -1,4 +1,4 @@
-"""Notices when an attempt reads a file that wouldn't have this content in a plain script.
+"""Notices when an attempt reads the stand-in for a file whose right content it can't get.
 
 Appending to such a file does no harm, and neither does reading it after replacing it. The kernel
 tells these apart. Where it has no watch to give, or the worker has restarted, only the time of the
@@ -13,7 +13,6 @@ from __future__ import annotations
 import ctypes
 import os
 import struct
-import zlib
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -21,8 +20,13 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
+from grampus.domain.training.folder_changes import STAND_IN
+
 _ACCESS, _MODIFY, _CLOSE_NOWRITE, _DELETE_SELF, _DONT_FOLLOW = 0x1, 0x2, 0x10, 0x400, 0x2000000
-_OF_FILE, _OF_FOLDER = _ACCESS | _MODIFY | _CLOSE_NOWRITE, _ACCESS | _DELETE_SELF
+_MOVE_SELF = 0x800
+#: Moving a file passes its content on, as copying it would.
+_USES = _ACCESS | _CLOSE_NOWRITE | _MOVE_SELF
+_OF_FILE, _OF_FOLDER = _USES | _MODIFY, _ACCESS | _DELETE_SELF
 _EVENT = struct.Struct("iIII")
 _PIECE_BYTES = 1024 * 1024
 _RECORD = "doubtful.msgpack"
@@ -31,19 +35,12 @@ _RECORD = "doubtful.msgpack"
 class DoubtfulFile(Struct, frozen=True, array_like=True):
     name: str
     reason: str
-    #: Of the doubtful content, with which the file begins. The size of a folder counts its files.
-    size: int
-    crc: int = 0
+    #: For a folder, the number of files in it.
+    count: int = 0
 
     @property
     def is_folder(self) -> bool:
         return self.name.endswith("/")
-
-
-def describe_content(name: str, reason: str, path: str) -> DoubtfulFile:
-    """`path` has the doubtful content. Raises OSError."""
-    size = os.path.getsize(path)
-    return DoubtfulFile(name, reason, size, _read_start(path, size)[0])
 
 
 def describe_folder(name: str, reason: str, path: str) -> DoubtfulFile:
@@ -55,24 +52,18 @@ def _count_files(folder: str) -> int:
 
 
 def has_content(folder: str, file: DoubtfulFile) -> bool:
-    """Returns True if the file has the doubtful content, perhaps with more lines after it."""
+    """Returns True if a folder has got no files, or a file still begins with the stand-in."""
     path = f"{folder}/{file.name}"
     if file.is_folder:
-        return os.path.isdir(path) and _count_files(path) == file.size
+        return os.path.isdir(path) and _count_files(path) == file.count
+    return begins_with_stand_in(path)
+
+
+def begins_with_stand_in(path: str) -> bool:
     with suppress(OSError):
-        if (size := os.path.getsize(path)) >= file.size:
-            crc, last = _read_start(path, file.size)
-            return crc == file.crc and (size == file.size or last == b"\n")
+        with open(os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb") as file:
+            return file.read(len(STAND_IN)) == STAND_IN
     return False
-
-
-def _read_start(path: str, size: int) -> tuple[int, bytes]:
-    """Returns the CRC of the first bytes of a file, and the last of them."""
-    crc, last = 0, b""
-    with open(os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb") as file:
-        while size and (piece := file.read(min(size, _PIECE_BYTES))):
-            size, crc, last = size - len(piece), zlib.crc32(piece, crc), piece[-1:]
-    return crc, last
 
 
 class DoubtfulReads:
@@ -112,7 +103,7 @@ class DoubtfulReads:
                 modified.add(file)
             elif mask & _DELETE_SELF:
                 read_later.discard(file)
-            elif mask & (_ACCESS | _CLOSE_NOWRITE):
+            elif mask & _USES:
                 (read_later if file in modified or file.is_folder else read_first).add(file)
         for file in set(self._files).difference(self._watched.values()):
             with suppress(OSError):

@@ -17,15 +17,18 @@ from grampus.domain.training.folder_changes import (
     DELETED,
     FOLDER,
     STAND_IN,
+    STILL_UNAVAILABLE,
     UNAVAILABLE,
     Change,
     version_of,
 )
 from grampus.system.own_changes import is_deployed_time
 from grampus.worker.process.file_tree import walk_without_caches
+from grampus.worker.staging.handover.doubtful_files import begins_with_stand_in
 from grampus.worker.staging.handover.placing import Placed
 
 _PIECE_BYTES = 1024 * 1024
+_NOT_HANDED_ON = "an earlier task has made it from a file that couldn't be handed on"
 _OF_STAND_IN = version_of(len(STAND_IN), zlib.crc32(STAND_IN))
 
 
@@ -48,6 +51,8 @@ class OwnChanges:
         self._others: dict[str, str] = {}
         #: The paths of the inherited files that it has left alone.
         self.untouched: set[str] = set()
+        #: Those of them that are stand-ins.
+        self.stand_ins: set[str] = set()
 
     def find(self, skipped: Collection[str], touched: Collection[str] | None) -> None:
         """`skipped` and `touched` are as in `written_files`."""
@@ -85,7 +90,10 @@ class OwnChanges:
         by_real_path = {os.path.realpath(path): each for path, each in members.items()}
         results = {name: (version, "") for name, version in self._others.items()}
         for name in self.written:
-            if member := by_real_path.get(f"{self._folder}/{name}"):
+            if begins_with_stand_in(f"{self._folder}/{name}"):
+                doubt = self._inherited[name].doubt if name in self._inherited else ""
+                results[name] = STILL_UNAVAILABLE, doubt or _NOT_HANDED_ON
+            elif member := by_real_path.get(f"{self._folder}/{name}"):
                 results[name] = version_of(member.file_size, member.CRC), member.filename
             else:
                 results[name] = UNAVAILABLE, self._explain(name)
@@ -121,6 +129,8 @@ class OwnChanges:
         )
         if is_same and is_deployed_time(status.st_mtime_ns):
             self.untouched.add(path)
+            if placed.doubt:
+                self.stand_ins.add(path)
         return not is_same
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import zlib
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
@@ -14,7 +13,7 @@ import msgspec
 from grampus.domain.training.folder_changes import (
     DELETED,
     FOLDER,
-    STAND_IN,
+    UNAVAILABLE,
     Change,
     Inherited,
     UpstreamArchive,
@@ -31,7 +30,6 @@ from grampus.worker.staging.handover import placing
 from grampus.worker.staging.handover.doubtful_files import (
     DoubtfulFile,
     DoubtfulReads,
-    describe_content,
     describe_folder,
     has_content,
 )
@@ -61,6 +59,7 @@ class UpstreamChanges(Need):
             if name.endswith("/") and not any(map(paths.__contains__, _with_parents(name))):
                 paths[name] = Inherited(FOLDER, "the bundle")
         paths = self._outside_datasets(paths)
+        paths = await asyncio.to_thread(self._outdated_files) | paths
         needed = {each.archive for each in paths.values()}
         await transfer_each(fetch, {x.hash: x for x in archives if x.hash in needed}.values())
         staged.has_files_folder = True
@@ -93,6 +92,15 @@ class UpstreamChanges(Need):
         read = partial(placing.read_changes, path_of=self.stores.transfer.path)
         return merge((x, _decode_changes(x.changes or read(x.hash))) for x in archives)
 
+    def _outdated_files(self) -> dict[str, Inherited]:
+        """Returns stand-ins for the published files that the previous run has changed."""
+        datasets = _dataset_folders(self.invocation)
+        return {
+            name: Inherited(UNAVAILABLE, "the previous run", doubt=reason)
+            for name, reason in self.invocation.doubtful_paths.items()
+            if os.path.isfile(f"{self.staged.source}/{name}") and not name.startswith(datasets)
+        }
+
     def _outside_datasets(self, paths: dict[str, Inherited]) -> dict[str, Inherited]:
         """Raises TaskFailure if one of its datasets would hide a file."""
         for folder in folders_of(plan(self.invocation.spec).task).values():
@@ -119,26 +127,21 @@ class DoubtfulFiles(Need):
     async def take(self, deadline: Deadline) -> None:
         self.release()
         if files := await asyncio.to_thread(self._find_files):
-            self._reads, self.staged.has_files_folder = DoubtfulReads(files), True
+            self._reads = DoubtfulReads(files)
+            self.staged.has_files_folder = self.staged.has_doubtful_files = True
             records = self.stores.tracking.records_of(self.staged.stem)
             await asyncio.to_thread(self._reads.start, self._folder(), records)
 
     def _find_files(self) -> list[DoubtfulFile]:
         staged, folder = self.staged, self._folder()
         placed = placing.load_record(self.stores.tracking.records_of(staged.stem))
-        files = [
-            DoubtfulFile(name, each.doubt, len(STAND_IN), zlib.crc32(STAND_IN))
-            for name, each in placed.items()
-            if each.doubt
-        ]
+        files = [DoubtfulFile(name, each.doubt) for name, each in placed.items() if each.doubt]
         written = [name for name, each in placed.items() if each.time_ns or each.version == DELETED]
         for name, reason in self.invocation.doubtful_paths.items():
-            if not name.endswith("/"):
-                if os.path.isfile(published := f"{staged.source}/{name}"):
-                    files.append(describe_content(name, reason, published))
-            elif name in placed and not any(each.startswith(name) for each in written):
+            is_folder = name.endswith("/") and name in placed
+            if is_folder and not any(each.startswith(name) for each in written):
                 files.append(describe_folder(name, reason, f"{folder}/{name}"))
-        datasets = tuple(f"{x}/" for x in folders_of(plan(self.invocation.spec).task).values())
+        datasets = _dataset_folders(self.invocation)
         return [x for x in files if not x.name.startswith(datasets) and has_content(folder, x)]
 
     def _folder(self) -> str:
@@ -156,13 +159,17 @@ class DoubtfulFiles(Need):
     async def settle(self) -> Sequence[str]:
         if self._reads is not None:
             for file in (await asyncio.to_thread(self._reads.find, self._folder()))[:1]:
-                self.staged.losses += (f"it read {file.name}, but {file.reason}",)
+                self.staged.doubt = f"it read {file.name}, but {file.reason}"
         return ()
 
     def release(self) -> None:
         reads, self._reads = self._reads, None
         if reads is not None:  # The kernel takes milliseconds to close it.
             asyncio.get_running_loop().run_in_executor(None, reads.close)
+
+
+def _dataset_folders(invocation: Invocation) -> tuple[str, ...]:
+    return tuple(f"{each}/" for each in folders_of(plan(invocation.spec).task).values())
 
 
 def _with_parents(name: str) -> list[str]:
