@@ -79,7 +79,6 @@ from grampus.scheduler.workers.departures import Departures
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
 from grampus.scheduler.workers.ephemeral_workers import EphemeralWorkerDriver
 from grampus.scheduler.workers.gang_warnings import GangWarnings
-from grampus.scheduler.workers.given_changes import ReportedChanges
 from grampus.scheduler.workers.package_pins import PackagePins
 from grampus.scheduler.workers.power_cut_warnings import PowerCutWarnings
 from grampus.scheduler.workers.reports import ReportWriter
@@ -203,8 +202,6 @@ class LeaderServices:
         self.report_writer = ReportWriter(self.proposer, self.clock)
         self.report_writer.knows_dates = partial(queries.has_version, DATES_VERSION)
         self.report_writer.check_unlisted = UnlistedTotals(queries).check
-        self._changes = ReportedChanges(queries.database)
-        self.report_writer.on_changes = self._changes.add
         attempts = config.data / "worker" / "attempts"
         self._log_store: AsyncLogStore | None = None
         self._log_repair: LogRepair | None = None
@@ -309,7 +306,6 @@ class LeaderServices:
                 self.vault,
                 lambda: self.workers.registrations,
             )
-            assignments.has_reported_changes = self._changes.has
             return SchedulerDriver(
                 self.proposer,
                 state_loader,

@@ -56,8 +56,8 @@ class ApiAccess(Struct, frozen=True, array_like=True):
     servers: tuple[str, ...]
 
 
-class GivenBytes(Struct, frozen=True, array_like=True):
-    """Bytes that may be too many for an assignment."""
+class GivenDates(Struct, frozen=True, array_like=True):
+    """An encoded `domain.definition.file_dates.FileDates`."""
 
     hash: str
     #: None if it has to be fetched as a blob.
@@ -165,8 +165,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     hides_secrets: bool = False
     #: `tick.covered` in ms, if the workflow can read it.
     tick_covered: int | None = None
-    #: The `FileDates` of the files in `bundle`.
-    file_dates: GivenBytes | None = None
+    #: The dates of the files in `bundle`.
+    file_dates: GivenDates | None = None
     #: Whether the large buffers of its result become blobs of their own (`domain.values.columns`).
     splits_columns: bool = False
     #: With `reuse: run`: no later step of the run can share its process.
@@ -180,11 +180,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     is_guarded: bool = False
     #: The servers have MLflow, and its client in the task is to reach them by default.
     has_mlflow: bool = False
-    #: What the tasks before it have changed in their folders: a list of `UpstreamArchive`.
-    upstream_changes: GivenBytes | None = None
-    #: The published files that it must not read, and the folders, with a final slash, that it must
-    #: not list, unless its run has written them. Each has the reason.
-    doubtful_paths: dict[str, str] = {}
+    #: Later tasks get the bundle as it was published, so they would miss a change to its files.
+    has_later_readers: bool = False
 
     @property
     def dated_bundle(self) -> str | None:
@@ -192,11 +189,6 @@ class Invocation(Struct, frozen=True, array_like=True):
         if self.file_dates is None:
             return self.bundle
         return f"{self.bundle}-{self.file_dates.hash[:12]}"
-
-    @property
-    def follows_changes(self) -> bool:
-        """True if it must find all files in its own folder, and none in a shared copy."""
-        return self.upstream_changes is not None or bool(self.doubtful_paths)
 
     def members_of(self, task: str) -> dict[str, str]:
         """Returns the part of `member_files` that belongs to an upstream task."""

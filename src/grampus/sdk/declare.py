@@ -402,8 +402,7 @@ def task(
     `mounts`: paths on the worker to mount in the container. Default: none.
     `files`: patterns for output files to keep with the run. Default: none.
     `scratch`: patterns for the files that nobody needs, as in a `.gitignore`. Other files that the
-        task leaves in its folder reach the tasks after it, and are kept for the workflow's authors.
-        Default: none.
+        task leaves in its folder are kept for the workflow's authors. Default: none.
     `mlflow`: sends what the MLflow client logs to this task's metrics and files. Default: False.
     `keep`: deletes its large result and its files this long after the run succeeds. Default: they
         last as long as the run.

@@ -81,3 +81,18 @@ def test_a_cached_task_fails_once_its_argument_is_used_later(run):
     assert not run("rows = load(); fill_once(rows); show(1)").warnings
     for body in ("rows = load(); fill_once(rows); show(rows)", None):
         assert ROWS in run(body, "FAILED").reason
+
+
+@pytest.mark.parametrize("dynamic", [False])
+def test_a_task_fails_if_a_later_one_would_get_the_published_copy_of_its_file(run, tmp_path):
+    for name in ("stale", "same", "listed", "temporary", "final"):
+        (tmp_path / f"{name}.csv").write_text("1\n")
+    body = (
+        "shell('echo 1 > same.csv; echo 2 > new.csv', name='fine')\n"
+        "shell('echo 2 > listed.csv', name='kept', files=['listed.csv'])\n"
+        "shell('echo 2 > temporary.csv', name='dropped', scratch=['temporary.csv'])\n"
+        "shell('cat *.csv; echo 2 > final.csv', name='last')"
+    )
+    assert not run(body).warnings
+    ended = run(f"shell('echo 2 > stale.csv')\n{body}", "FAILED")
+    assert "changed its copy of stale.csv, but later tasks get" in ended.reason

@@ -43,7 +43,7 @@ def test_the_answers_work(reader, tmp_path):
 def test_a_left_folder_is_kept_and_scratch_is_not(reader):
     with (reader.folder.parent / "grampus.yaml").open("a") as project:
         project.write("scratch: [.cache]\n")
-    task = {"shell": "mkdir -p .cache out; touch .cache/a out/a out/b"}
+    task = {"shell": "mkdir .cache out; touch .cache/a out/a out/b"}
     workflow = {"workflow": "litter", "tasks": {"a": task, "b": task | {"after": "a"}}}
     (reader.folder / "litter.yaml").write_text(json.dumps(workflow))
     assert "warning" not in reader.type("grampus run start litter.yaml --wait")

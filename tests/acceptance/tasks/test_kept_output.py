@@ -90,7 +90,7 @@ def test_a_misspelled_name_warns_and_keeps_the_file(client, run_tasks):
     assert kept(client, run, "a") == ["model.pth"]
 
 
-def test_unlisted_files_are_kept_without_credentials_and_apart_from_listed_ones(client, run_tasks):
+def test_unlisted_files_are_kept_without_credentials_and_reach_no_other_task(client, run_tasks):
     client.secrets.put("key", "correct horse battery")
     command = (
         'mkdir out .aws logs; touch model.bin out/a out/.env .aws/c logs/x; echo "$KEY" > config'

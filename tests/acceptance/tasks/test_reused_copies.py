@@ -65,10 +65,10 @@ WHEEL = "./whale-1.0-py3-none-any.whl"
 BESIDE = 'python: {call: "flow:beside_module", args: {command: "{{ params.command }}"}}'
 #: The tasks of a workflow whose task `t` runs a command in the folder.
 TASKS = {
-    "folder": f't: {{shell: "cd pair && {RUN}", scratch: [pair]}}',
-    "large_folder": f't: {{shell: "cd pair && {RUN}", scratch: [pair]}}',
-    "bundle": f"t: {{{BESIDE}, scratch: [pair]}}",
-    "reused_folder": f"t: {{{BESIDE}, reuse: true, scratch: [pair]}}",
+    "folder": f't: {{shell: "cd pair && {RUN}"}}',
+    "large_folder": f't: {{shell: "cd pair && {RUN}"}}',
+    "bundle": f"t: {{{BESIDE}}}",
+    "reused_folder": f"t: {{{BESIDE}, reuse: true}}",
     "environment": f't: {{shell: "{IN_ENVIRONMENT}", requires: [{WHEEL}]}}',
     "dataset": f't: {{shell: "cd data && {RUN}", reads: {{pair: data}}, scratch: [data]}}',
     "input": f'm: {{python: "flow:make"}}, t: {{shell: "cd {{{{ tasks.m.output }}}} && {RUN}"}}',

@@ -45,9 +45,8 @@ def test_each_step_has_its_own_folder_log_and_inputs(user):
     look = (
         "print('two'); return [x.read_text(), Path('given.txt').read_text(), os.path.exists('a')]"
     )
-    first = "print('one'); os.remove('given.txt'); (HERE / 'a').write_text('1'); return HERE / 'a'"
     chain = user.run(
-        (first, {"scratch": ["given.txt", "a"]}),
+        "print('one'); os.remove('given.txt'); (HERE / 'a').write_text('1'); return HERE / 'a'",
         look,
         "return os.environ['GRAMPUS_TASK']",
     )
@@ -212,8 +211,7 @@ def test_finished_work_keeps_the_process(user):
     ],
 )
 def test_a_step_sees_its_module_as_a_fresh_import_leaves_it(user, top, body, results):
-    step = body, {"scratch": ["*"]}
-    chain = user.run(step, step, top=top)
+    chain = user.run(body, body, top=top)
     assert chain.results() == results
     assert chain.process("s0").why_ended
 

@@ -716,7 +716,6 @@ CREATE TABLE outcome (
     PRIMARY KEY (run, task, attempt)
 );
 CREATE INDEX outcome_by_hash ON outcome (hash) WHERE hash IS NOT NULL;
-CREATE INDEX outcome_with_files ON outcome (run, task) WHERE hash IS NOT NULL;
 
 CREATE TABLE output (
     run TEXT NOT NULL, task INTEGER NOT NULL, encoding TEXT NOT NULL, data BLOB, blob TEXT,

@@ -12,7 +12,6 @@ from grampus.domain.cache.entries import (
     KeyParts,
 )
 from grampus.domain.cache.keys import key_of, key_parts
-from grampus.domain.training.outcome import KeptFiles
 from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.cache.queries import read_entries
@@ -95,10 +94,3 @@ def test_a_cached_task_waits_for_new_servers_and_workers_and_can_be_exported(cac
     assert needed_definitions(task) == 9
     (tmp_path / "flow.yaml").write_text(dump(workflow))
     assert repr(load(tmp_path / "flow.yaml")[0].workflow.tasks[0].cache) == repr(cache)
-
-
-def test_a_result_without_changes_is_stored_as_the_previous_release_does():
-    book, result = Book(), CachedResult(files=KeptFiles("f" * 64, 10, 1))
-    book.do(AnnotateAttempt(11, *start(book, "r1"), (), "", CacheUse(KEY, "ran", "a" * 64), result))
-    stored = book.queries.database.value("SELECT result FROM cache_entry")
-    assert msgspec.msgpack.decode(stored) == [None, None, ["f" * 64, 10, 1, ""], []]

@@ -6,12 +6,13 @@ from msgspec.structs import replace
 
 from grampus.domain.cache.entries import CachedResult, CacheUse
 from grampus.domain.run import AttemptState, Value
-from grampus.domain.workflow import Python, Resources, Retry, Shell, Task, Workflow
+from grampus.domain.workflow import Python, Resources, Retry, Shell, Sleep, Task, Workflow
 from grampus.ledger.outputs.commands import ReleaseOutputs
 from grampus.ledger.run_warnings.commands import AnnotateAttempt
 from grampus.ledger.runs.commands import ApplyWorkflow, RetryRun, SubmitTrial, pack_definition
 from grampus.protocol import Invocation
 from grampus.scheduler.workers.cache_offers import make_offer
+from grampus.scheduler.workers.later_uses import has_later_readers
 from tests.support.worlds.family import begun
 from tests.support.worlds.runs_book import Book
 
@@ -118,13 +119,13 @@ def test_a_new_field_of_an_invocation_is_considered_for_the_key():
     in_key += " tick_covered"
     # These count only if the task uses them. The worker checks that.
     in_record = "run workflow version task attempt fencing_token bundle gpus"
-    in_record += " result_is_read files_are_read pins later_uses upstream_changes doubtful_paths"
+    in_record += " result_is_read files_are_read pins later_uses"
     # These belong to tasks that can't be cached, or have no effect on a result.
     neither = "endpoint model api refusal seen memory members rank checkpoints holds_leftovers home"
     neither += " checkpoint_origin earlier_files lost_attempts cache passes_exception splits_files"
     neither += " file_warnings team bucket hide_data hides_secrets dataset_format dataset_warnings"
     neither += " file_dates is_last_step"
-    neither += " splits_columns worker_paths is_format_3 has_mlflow is_guarded"
+    neither += " splits_columns worker_paths is_format_3 has_mlflow is_guarded has_later_readers"
     assert set(Invocation.__struct_fields__) == set(f"{in_key} {in_record} {neither}".split())
 
 
@@ -313,3 +314,13 @@ def test_a_sub_run_is_as_fresh_as_its_parent(request_):
     db.execute("UPDATE run SET request = ? WHERE id = 'top'", (request_,))
     offer = make_offer(db, invocation(run=family.child()), False, b"s", 0)
     assert ("--fresh" in offer.reason) == (request_ != "x")
+
+
+def test_later_readers_are_declared_later_or_wait_for_a_task():
+    def found(*tasks):
+        workflow = Workflow("w", tasks, bundle="b")
+        return [has_later_readers(workflow, task) for task in tasks]
+
+    a, b, rest = Task("a", Shell("x")), Task("b", Shell("x")), Task("rest", Sleep(1))
+    assert found(a, b, rest) == [True, False, False]
+    assert found(Task("b", Shell("x"), ("a",)), a) == [True, True]

@@ -16,7 +16,6 @@ import yaml
 from uv import find_uv_bin
 
 from grampus.cli.project.template import project_files
-from grampus.domain.training.folder_changes import UNSENT
 from grampus.errors import InvalidInput
 from grampus.sdk.deploying.reading import load_project, open_project
 from grampus.sdk.loading.load import load
@@ -336,7 +335,7 @@ def other():
         ({"code": f"1\n{OTHER.format('data/a.csv', '.env')}"}, "", ".env"),
         ({"code": "'data/requirements.txt'"}, "", ""),
         ({"code": "open('data/empty/')"}, "", ""),
-        ({"code": "Path('data').glob('*.csv')"}, "", ""),
+        ({"code": "Path('data').glob('*.csv')"}, "", "data"),
         ({"code": "Path(__file__).parent / 'data'"}, "data", ""),
         ({"code": "{'rows': 'other/*.csv', '*.csv': './', 'env': 'docs', 'out': ''}"}, "", ""),
     ],
@@ -351,9 +350,7 @@ def test_naming_a_file_that_is_not_sent_is_refused(tmp_path, is_project, given, 
     (tmp_path / "data/empty").mkdir()
     (tmp_path / "data/requirements.txt").touch()
     if not refused:
-        tasks = [task for each in load(tmp_path / "w.py") for task in each.workflow.tasks]
-        watched = "data/:data/empty/" if given.get("code", "").startswith("Path('data')") else ""
-        assert {task.env.get(UNSENT, "") for task in tasks} == {watched}
+        assert load(tmp_path / "w.py")
         return
     with pytest.raises(InvalidInput, match=f"names {refused}, which .*`include`.*`exclude`"):
         load(tmp_path / "w.py")

@@ -44,7 +44,6 @@ class Attempt:
         self.tracking = Mock()
         self.tracking.held_folder.return_value = str(self.held)
         self.tracking.scratch_folder.return_value = str(top / "scratch")
-        self.tracking.records_of.return_value = top / "records"
 
     def packs(self, *outcomes):
         self.staged.keeps_files = True

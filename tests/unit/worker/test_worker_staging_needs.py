@@ -69,7 +69,7 @@ class Process:
             tz="UTC", bundle=archive, inputs={"up": Value("json", None, part, 1)},
             files={"up": archive}, model=ModelFiles("m", 1, self.blobs.put(manifest.content())),
             cache=Mock(entries=(), salt=b""), checkpoints=f"{RUN}/t", gpus=("GPU-1",),
-            datasets=(GivenDataset("shop", 0, None, ""),), doubtful_paths={"file": "planted"},
+            datasets=(GivenDataset("shop", 0, None, ""),),
         )  # fmt: skip
         self.staged.prepare(
             record := Launched(n, 1, RUN, "t", n, True, archive, team=team), invocation

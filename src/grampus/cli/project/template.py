@@ -108,8 +108,8 @@ you write a workflow. It is installed as Markdown: the last line of `grampus --h
 | All other pages | `index.md` |
 
 A `@workflow` function runs once, when you publish it, and its calls of tasks return placeholders.
-To use `if` or `for` on results, write `@workflow(dynamic=True)`. A task finds the files of the
-tasks that it waits for, and of no others.
+To use `if` or `for` on results, write `@workflow(dynamic=True)`. Each task has its own folder, so
+return what the next one needs.
 
 In `reads`, each date must name its own partitions, as in `sales/day={{ tick.date }}`, or say that
 today's data suits any date, as in `regions@latest`. To run a date by hand, pass `--tick`.

@@ -31,9 +31,6 @@ class CachedResult(Struct, frozen=True, array_like=True):
     files: KeptFiles | None = None
     warnings: WarningTexts = ()
 
-    def as_stored(self) -> tuple[object, ...]:
-        return self.output, self.summary, self.files and self.files.as_stored(), self.warnings
-
     def blobs(self) -> list[str]:
         return [each.blob for each in (self.output, self.files) if each and each.blob]
 

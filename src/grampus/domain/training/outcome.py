@@ -24,14 +24,11 @@ MAX_SUMMARY_NAMES = 50
 #: names and texts of each kind in bytes. Any `MAX_SUMMARY_NAMES` of them fit into that.
 MAX_JOB_NAMES, MAX_METRIC_BYTES, MAX_PARAM_BYTES = 500, 24_000, 64_000
 #: Maximum lengths in characters.
-MAX_SUMMARY_NAME, MAX_PARAM_TEXT, MAX_LEFT_OUT, MAX_CHANGED_PATH = 120, 200, 1_000, 200
+MAX_SUMMARY_NAME, MAX_PARAM_TEXT, MAX_LEFT_OUT = 120, 200, 1_000
 #: Maximum number of blobs with the large files of one archive (`storage.split_archive`).
 MAX_ARCHIVE_PARTS = 1_000
-#: Maximum bytes of `KeptFiles.changes`, and maximum number of names in `KeptFiles.published`.
-MAX_INLINE_CHANGES, MAX_PUBLISHED_CHANGES = 2_048, 20
 
 _Name = Annotated[str, Meta(max_length=MAX_SUMMARY_NAME)]
-_Path = Annotated[str, Meta(max_length=MAX_CHANGED_PATH)]
 _ParamText = Annotated[str, Meta(max_length=MAX_PARAM_TEXT)]
 #: A reason for a cold start that usually goes away by itself.
 FIRST_RUN = "first run of this version here, or it writes to its folder"
@@ -81,16 +78,6 @@ class KeptFiles(Struct, frozen=True, array_like=True):
     count: Count
     #: Which files were left out and why, as text for people.
     left_out: Annotated[str, Meta(max_length=MAX_LEFT_OUT)] = ""
-    #: None unless the archive lists changes to the folder (`folder_changes`). A short list is also
-    #: here, so that later tasks needn't fetch the archive for it.
-    changes: Annotated[bytes, Meta(max_length=MAX_INLINE_CHANGES)] | None = None
-    #: Some of the files of the bundle that the attempt has changed or deleted.
-    published: Annotated[tuple[_Path, ...], Meta(max_length=MAX_PUBLISHED_CHANGES)] = ()
-
-    def as_stored(self) -> tuple[object, ...]:
-        """Servers of earlier releases store only the first four fields."""
-        fields = self.blob, self.size, self.count, self.left_out
-        return fields if self.changes is None else (*fields, self.changes, self.published)
 
 
 class Transfers(Struct, frozen=True, array_like=True):

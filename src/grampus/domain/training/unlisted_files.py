@@ -1,7 +1,7 @@
 """Unlisted files: those that a task leaves in its folder, and that nothing else keeps.
 
 They go into the attempt's archive, below a prefix. Nobody has chosen to publish them, so only the
-workflow's authors see them. Later tasks find them in their own folders (`folder_changes`).
+workflow's authors see them, and no other task gets them.
 """
 
 from __future__ import annotations

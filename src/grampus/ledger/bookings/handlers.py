@@ -79,7 +79,7 @@ def _has_split_archive(tx: RunTransaction, command: ReportAttempt2) -> bool:
 def _store_outcome(tx: RunTransaction, command: ReportAttempt2, cause: str) -> None:
     if command.state not in FINAL_ATTEMPT:
         return
-    parts = command.usage, command.summary, command.files and command.files.as_stored()
+    parts = command.usage, command.summary, command.files
     tx.db.execute(
         "INSERT INTO outcome (run, task, attempt, cause, usage, summary, files, hash)"
         " SELECT run, task, attempt, ?, ?, ?, ?, ? FROM attempt WHERE session = ? AND n = ?"

@@ -51,7 +51,7 @@ def record_cache_use(
     newer = f"SELECT 1 FROM cache_entry WHERE {_SAME_KEY} AND record = ?4 AND token > ?5"
     if result is None or tx.db.value(newer, (*key, use.record, token)):
         return
-    encoded = msgspec.msgpack.encode(use.key), msgspec.msgpack.encode(result.as_stored())
+    encoded = msgspec.msgpack.encode(use.key), msgspec.msgpack.encode(result)
     tx.db.execute(_INSERT, (*key, use.record, run, started, token, *user, *encoded))
     add_blob_refs(tx, run, "cache", [use.record])
     tx.db.execute(

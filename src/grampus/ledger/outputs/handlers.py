@@ -97,7 +97,7 @@ def _expire_files(tx: RunTransaction, key: tuple[str, int, int, int, int], text:
         " ORDER BY task, attempt LIMIT ?"
     )
     rows = list(tx.db.query(sql, (EXPIRED_FILES, *key)))
-    files = msgspec.msgpack.encode(KeptFiles(None, 0, 0, text).as_stored())
+    files = msgspec.msgpack.encode(KeptFiles(None, 0, 0, text))
     tx.db.executemany(
         "UPDATE outcome SET files = ?, hash = ? WHERE run = ? AND task = ? AND attempt = ?",
         [(files, EXPIRED_FILES, key[0], task, attempt) for task, attempt, _ in rows],

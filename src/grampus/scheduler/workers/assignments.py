@@ -35,7 +35,6 @@ from grampus.domain.schedules.window import Window
 from grampus.domain.secrets.secret import SecretNames
 from grampus.domain.templates.references import References
 from grampus.domain.training.engines import ENGINE_SECRET
-from grampus.domain.training.folder_changes import unsent_folders
 from grampus.domain.training.job_files import max_kept
 from grampus.domain.values.columns import MAX_SPLIT_ELEMENTS
 from grampus.domain.values.export import is_export
@@ -71,19 +70,16 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import read_covered, read_window
 from grampus.ledger.runs.queries.work.arguments import large_params, passed_inputs, passed_names
 from grampus.ledger.runs.queries.work.elements import encoded_item
-from grampus.ledger.runs.queries.work.folder_changes import may_have_archives, read_outdated_files
 from grampus.ledger.runs.queries.work.looks import read_look
 from grampus.ledger.runs.queries.work.member_files import read_member_files
 from grampus.ledger.runs.queries.work.task_inputs import input_value
 from grampus.ledger.runs.queries.work.tracking import file_archives, files_before_resume
 from grampus.ledger.vault.queries import is_earlier, runs_earlier_note
 from grampus.protocol import Assign, Invocation, MakeEnvironment, ModelFiles, Register
-from grampus.protocol.attempts import GivenBytes
 from grampus.scheduler.core.decisions import RequestEnvironment, SendAssign
 from grampus.scheduler.leader_threads import run_on_thread
 from grampus.scheduler.workers.cache_offers import make_offer
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
-from grampus.scheduler.workers.given_changes import read_changes, uses_folder
 from grampus.scheduler.workers.given_datasets import (
     AssignedDatasets,
     may_get_many,
@@ -92,7 +88,7 @@ from grampus.scheduler.workers.given_datasets import (
 )
 from grampus.scheduler.workers.given_dates import DatesReader
 from grampus.scheduler.workers.given_homes import GivenHomes
-from grampus.scheduler.workers.later_uses import LaterUses, may_lose_changes
+from grampus.scheduler.workers.later_uses import LaterUses, has_later_readers, may_lose_changes
 from grampus.scheduler.workers.package_pins import read_scope
 from grampus.scheduler.workers.sharing_runs import SharingRuns
 
@@ -160,9 +156,6 @@ class RunContext(NamedTuple):
     is_called: bool
     covered: int | None
     is_guarded: bool
-    outdated_files: dict[str, str]
-    #: `may_have_archives`, when this was read.
-    had_archives: bool
 
 
 @cache
@@ -202,8 +195,6 @@ class AssignmentBuilder:
         self._specs = OrderedDict()
         self._later_uses = LaterUses(queries)
         self._dates = DatesReader(queries)
-        #: See `ReportedChanges`.
-        self.has_reported_changes: Callable[[str], bool] = lambda run: True
         self.sharing = SharingRuns()
         self.homes = GivenHomes(queries)
         self._outlined: dict[tuple[str, int], frozenset[str]] = {}
@@ -301,13 +292,6 @@ class AssignmentBuilder:
         if sum(map(bool, files.values())) + len(member_files) > MAX_ARCHIVES:
             files, member_files = {}, {}
             refusal = f"it would get the files of more than {MAX_ARCHIVES:,} elements"
-        changes, doubtful = None, {}
-        if run.is_guarded and uses_folder(task):
-            doubtful = run.outdated_files | unsent_folders(task.env)
-            if run.had_archives or run.graph.maps or self.has_reported_changes(order.run):
-                db = self._queries.database
-                listed, why = read_changes(db, run.graph, order.run, order.index)
-                changes, refusal = self._give_bytes(listed) if listed else None, refusal or why
         datasets: tuple[GivenDataset, ...] = ()
         dataset_warnings: tuple[str, ...] = ()
         if run.graph.has_datasets:
@@ -366,8 +350,7 @@ class AssignmentBuilder:
                 splits_columns=self._splits_columns(task, order.index),
                 holds_leftovers=run.is_trial,
                 later_uses=later_uses,
-                upstream_changes=changes,
-                doubtful_paths=doubtful,
+                has_later_readers=has_later_readers(workflow, task),
                 datasets=datasets,
                 dataset_warnings=dataset_warnings,
                 home=home,
@@ -443,13 +426,6 @@ class AssignmentBuilder:
         hash = content_hash(data)
         self._new_blobs[hash] = data
         return Value(encoding, None, hash, len(data))
-
-    def _give_bytes(self, data: bytes) -> GivenBytes:
-        hash = content_hash(data)
-        if len(data) <= INLINE_LIMIT:
-            return GivenBytes(hash, data)
-        self._new_blobs[hash] = data
-        return GivenBytes(hash, None)
 
     def has_locked_secrets(self) -> bool:
         """Returns True if there are secrets that this server cannot decrypt."""
@@ -562,8 +538,6 @@ class AssignmentBuilder:
                 passed_names(self._queries, run) is not None,
                 read_covered(self._queries, run, graph, window),
                 self._queries.is_guarded(workflow, version),
-                read_outdated_files(self._queries.database, workflow, version, run),
-                may_have_archives(self._queries.database, run),
             )
             if len(self._runs) > _MAX_CACHED:
                 self._runs.popitem(last=False)

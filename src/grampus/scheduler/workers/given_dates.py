@@ -7,7 +7,7 @@ from typing import NamedTuple
 from grampus.ids import content_hash
 from grampus.ledger.runs.file_dates import read_dates
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.protocol.attempts import GivenBytes
+from grampus.protocol.attempts import GivenDates
 
 #: Longer dates become a blob, which a worker only fetches when it unpacks the bundle.
 MAX_INLINE_BYTES = 1024
@@ -17,7 +17,7 @@ _MAX_CACHED = 4096
 
 
 class _Known(NamedTuple):
-    given: GivenBytes
+    given: GivenDates
     read_at: int
 
 
@@ -28,13 +28,13 @@ class DatesReader:
 
     def read(
         self, workflow: str, version: int, now: int, new_blobs: dict[str, bytes]
-    ) -> GivenBytes:
+    ) -> GivenDates:
         """Adds a blob that has to be stored first to `new_blobs`."""
         known = self._known.get((workflow, version))
         if known is not None and abs(now - known.read_at) < _RENEW_MS:
             return known.given
         data = read_dates(self._queries.database, workflow, version)
-        given = GivenBytes(content_hash(data), data if len(data) <= MAX_INLINE_BYTES else None)
+        given = GivenDates(content_hash(data), data if len(data) <= MAX_INLINE_BYTES else None)
         if given.data is None:
             new_blobs[given.hash] = data
         if len(self._known) >= _MAX_CACHED:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import chain, takewhile
 
 from grampus.domain.flow.elements import element_number
 from grampus.domain.later_uses import find_later_uses
 from grampus.domain.run import Value
 from grampus.domain.values.later_use import decode_uses, uses_for_call
-from grampus.domain.workflow import Python, Shell, Task, Workflow
+from grampus.domain.workflow import Notebook, Python, Score, Shell, Sql, Task, Workflow
 from grampus.ledger.calls.queries import read_later_uses
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -22,6 +23,20 @@ def may_lose_changes(workflow: Workflow, task: Task, inputs: Iterable[Value]) ->
     if isinstance(task.action, Shell):  # Only pickles carry files.
         return any(each.encoding == "pickle" for each in inputs)
     return isinstance(task.action, Python) and bool(task.action.args or task.dynamic)
+
+
+def has_later_readers(workflow: Workflow, task: Task) -> bool:
+    """Returns True if a task that is declared later, or waits for this one, may read files."""
+    if task.airflow or task.cleanup or not workflow.bundle:
+        return False
+    if task.dynamic == "called":
+        return True  # Nobody knows yet what the function calls next.
+    later = takewhile(lambda each: each.name != task.name, reversed(workflow.tasks))
+    waiting = (each for each in workflow.tasks if task.name in each.after)  # YAML has any order.
+    return any(
+        isinstance(each.action, Python | Shell | Notebook | Sql | Score)
+        for each in chain(later, waiting)
+    )
 
 
 class LaterUses:

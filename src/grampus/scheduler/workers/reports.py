@@ -52,8 +52,6 @@ class ReportWriter:
         self.knows_dates: Callable[[], bool] = lambda: False
         #: Returns a report that has unlisted files as it is to be recorded.
         self.check_unlisted: Callable[[Report], Report] = lambda report: report
-        #: Gets each report of an attempt that has changed its folder.
-        self.on_changes: Callable[[Report], None] = lambda report: None
         self._proposer = proposer
         self._clock = clock
         #: Reports that are not proposed yet, each with its connection and the time of the reported
@@ -70,8 +68,6 @@ class ReportWriter:
         """Queues reports. Each comes with the age of the reported event, in ms."""
         room, now = MAX_WAITING_REPORTS - len(self._waiting), self._clock.now()
         for report, ago in reports[: max(room, 0)]:
-            if isinstance(report, Report) and report.files and report.files.changes is not None:
-                self.on_changes(report)
             if isinstance(report, Report) and report.unlisted:
                 report = self.check_unlisted(report)
             if isinstance(report, ReportHealth) or not _has_long_list(report):

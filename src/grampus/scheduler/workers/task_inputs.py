@@ -47,10 +47,4 @@ def read_invocation(queries: RunQueries, run: str, task: str) -> Invocation:
     assign = _Reader(queries, content_hash, contexts, lambda: 0).build(order)
     if assign is None:
         raise NotFound(f"run {run} no longer has the inputs of {task}")
-    fields = {name: getattr(assign.invocation, name) for name in _FIELDS}
-    if assign.invocation.upstream_changes is not None:
-        fields["file_warnings"] += (
-            "it starts without the files that earlier tasks have left in their folders. If it needs"
-            f" them, add them with: grampus run files {run} TASK --to DIR",
-        )
-    return Invocation(**fields)
+    return Invocation(**{name: getattr(assign.invocation, name) for name in _FIELDS})

@@ -42,7 +42,6 @@ from grampus.sdk.loading.required_files import Digests, with_digests
 from grampus.sdk.loading.score_paths import with_folder
 from grampus.sdk.loading.single_files import pack_guessed, unused_lock
 from grampus.sdk.loading.source_files import SourceFiles
-from grampus.sdk.loading.unsent_paths import with_unsent_folders
 from grampus.sdk.loading.yaml.dump import dump
 from grampus.sdk.loading.yaml.file import read_yaml
 from grampus.sdk.service_declarations.model_service import ModelService
@@ -110,10 +109,6 @@ class _Declaration(Struct, frozen=True):
         of_ticks = (with_location(each, self.places) for each in tick_problems(self.workflow))
         return [*of_ticks, *self.named(filter(is_error, needed.problems))]
 
-    def with_unsent(self, needed: SourceFiles) -> _Declaration:
-        workflow = with_unsent_folders(self.workflow, needed.unsent_folders)
-        return msgspec.structs.replace(self, workflow=workflow)
-
     def all_notes(self, needed: SourceFiles) -> list[Problem]:
         """Returns the warnings about the declaration, and about the files beside it."""
         missing = [] if self.stored else needed.missing
@@ -161,9 +156,9 @@ def load_file(path: Path, project: Project | None) -> tuple[list[Loaded], list[P
         bundle, wrong, notes = pack_guessed(
             path.parent, needed.files, path, needed.packages, read.include
         )
-        notes = [*read.all_notes(needed), *notes, *unused_lock(read.workflow, path.parent)]
+        notes += unused_lock(read.workflow, path.parent)
         problems += [] if read.stored else wrong
-        loaded.append(_loaded(read.with_unsent(needed), bundle, path, notes))
+        loaded.append(_loaded(read, bundle, path, [*read.all_notes(needed), *notes]))
     return loaded, problems
 
 
@@ -195,7 +190,7 @@ def _with_whole_project(
     workflow = with_import_path(read.workflow, project.root, folders)
     notes = [*read.all_notes(needed), *whole.notes(needed.sent())]
     read = msgspec.structs.replace(read, workflow=workflow)
-    loaded = _loaded(read.with_unsent(needed), bundle, path, notes, whole.digests)
+    loaded = _loaded(read, bundle, path, notes, whole.digests)
     loaded = msgspec.structs.replace(loaded, project=ProjectName(project.file.name, project.root))
     return loaded, [*read.file_problems(needed), *wrong]
 
@@ -243,7 +238,7 @@ def _load_folder(folder: Path) -> list[Loaded]:
                 needed.add_source(path)
             add_named_files(needed, each.workflow, ())
             packages |= needed.packages
-            read.append((path, each.with_unsent(needed), each.all_notes(needed)))
+            read.append((path, each, each.all_notes(needed)))
             problems += each.file_problems(needed, in_folder=True)
     bundle, wrong, warnings = pack_guessed(folder, files, folder, packages)
     if read and not wrong:
@@ -517,8 +512,8 @@ def _load_function(flow: object) -> tuple[Loaded, list[WorkflowFunction]]:
             folder, needed.files, path, needed.packages, read.include
         )
         wrong = [*read.named(needed.problems), *wrong]
-        notes = [*read.all_notes(needed), *notes, *unused_lock(workflow, folder)]
-        loaded = _loaded(read.with_unsent(needed), bundle, path, notes)
+        notes += unused_lock(workflow, folder)
+        loaded = _loaded(read, bundle, path, [*read.all_notes(needed), *notes])
     problems = _with_names([*traced.problems, *wrong], location.name, path, [workflow])
     (loaded,) = finish([loaded], problems)
     return loaded, [

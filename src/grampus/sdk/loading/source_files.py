@@ -22,7 +22,6 @@ from grampus.sdk.checkout.file_rule import FILES_LIMIT, FileRule
 from grampus.sdk.loading.bundle import BUNDLE_LIMIT, list_files
 from grampus.sdk.loading.packages import ModuleLocation, imported_modules
 from grampus.sdk.loading.unsent_paths import (
-    PATH,
     UnsentPaths,
     describe_unsent,
     included_by,
@@ -72,8 +71,6 @@ class SourceFiles:
         #: Paths that are likely to be needed, with their base folder and the field that names them.
         self._likely: dict[tuple[str, Path], str] = {}
         self._too_large: set[str] = set()
-        #: The folders that its code names, and whose files stay here.
-        self.unsent_folders: set[str] = set()
         #: The names that each module defines, as far as they were read; None if it cannot be said.
         self.defined_names: dict[Path, set[str] | None] = {}
         #: The texts that may be paths, each with its base folder, and the files of `include`.
@@ -103,8 +100,8 @@ class SourceFiles:
             self.missing.append(with_location(Problem(message, field=field), self._places))
 
     def refuse_unsent(self, workflow: Workflow) -> None:
-        """Looks for the paths that tasks or their code name, and that aren't sent. Call it when all
-        files are added."""
+        """Adds a problem for each path that tasks or their code name, and that isn't sent. Call it
+        when all files are added."""
         files = self.sent() | self._already_packed
         sent = {
             Path(os.path.abspath(path))
@@ -119,12 +116,10 @@ class SourceFiles:
             # The declaration and its imports only run here.
             named = {base / text for text, base in self._named}
             modules = [path for path in modules if path in named]
-        exclusion = ".grampusignore, or in a project's `exclude`"
-        self._refuse(workflow, unsent, self._named, modules, exclusion)
+        self._refuse(unsent, self._named, modules, ".grampusignore, or in a project's `exclude`")
 
     def _refuse(
         self,
-        workflow: Workflow,
         unsent: UnsentPaths,
         named: Iterable[tuple[str, Path]],
         modules: Collection[Path],
@@ -147,12 +142,7 @@ class SourceFiles:
                 if not name or is_at_publish(module, line):
                     continue
                 path = Path(os.path.abspath(self.folder / name))
-                if any(path.is_relative_to(x) or x.is_relative_to(path) for x in included):
-                    continue
-                # A word such as `data` may be no path at all. Nothing watches a service, though.
-                if not PATH.search(text) and workflow.service is None:
-                    self.unsent_folders.update(unsent.folders_below(name))
-                else:
+                if not any(path.is_relative_to(x) or x.is_relative_to(path) for x in included):
                     message = f"the code names {describe_unsent(name, exclusion)}"
                     found.setdefault(name, Problem(message, display_path(str(module)), line))
         self.problems += [each for each in found.values() if each not in self.problems]

@@ -1,7 +1,7 @@
 """Finds the paths that a workflow names, and that exist here although workers don't get them.
 
-A task would read such a path as nothing, so publishing refuses it. Python code also builds paths
-from plain words such as `data`. If git ignores a folder of that name, workers watch it instead.
+A task would read such a path as nothing. A plain word such as `data` counts only in Python code,
+which builds paths from such words, and only if git ignores a folder of that name.
 """
 
 from __future__ import annotations
@@ -16,12 +16,9 @@ from itertools import islice
 from operator import itemgetter
 from pathlib import Path
 
-from msgspec.structs import replace
-
 from grampus.domain.credential_files import find_credentials
 from grampus.domain.datasets.options import bundle_path, uses_of
-from grampus.domain.training.folder_changes import UNSENT
-from grampus.domain.workflow import Python, Shell, Task, Workflow
+from grampus.domain.workflow import Workflow
 from grampus.errors import UsageError
 from grampus.sdk.checkout.file_rule import USE_SECRETS, FileRule, patterns
 from grampus.sdk.checkout.local_output import is_local_dataset
@@ -36,9 +33,7 @@ _PATTERN_IN_FOLDER = re.compile(r"(\./)?[^*?/.][^*?/]*/.*[*?]")
 _PACKAGE_LIST = re.compile(
     r"(requirements|constraints|environment|conda).*\.(txt|in|ya?ml)\Z|pyproject\.toml\Z|uv\.lock\Z"
 )
-#: It can be part of a variable, and is no template.
-_PLAIN_NAME = re.compile(r"[^:{\x00-\x1f\udc80-\udcff]{1,200}")
-_MAX_MATCHES, _MAX_LENGTH, _MAX_FOLDERS = 100, 500, 20
+_MAX_MATCHES, _MAX_LENGTH = 100, 500
 
 
 class UnsentPaths:
@@ -72,11 +67,6 @@ class UnsentPaths:
                 text += "/"
         return self.find(text, base)
 
-    def folders_below(self, name: str) -> list[str]:
-        """Returns a folder that `find` has named, and the first of its own."""
-        below = islice(os.walk(self._folder / name), _MAX_FOLDERS)
-        return [f"{Path(each).relative_to(self._folder).as_posix()}/" for each, _, _ in below]
-
     def _is_missed(self, path: Path) -> bool:
         name = path.relative_to(self._folder).as_posix()
         if name.partition("/")[0] == ".git" or self._is_known(path):
@@ -92,21 +82,6 @@ class UnsentPaths:
             return not patterns(self._outputs, "files").match_file(name + "/" * path.is_dir())
         except UsageError:
             return True
-
-
-def with_unsent_folders(workflow: Workflow, folders: Iterable[str]) -> Workflow:
-    """Returns the workflow with tasks that fail if they list one of these folders in vain."""
-    names = sorted(filter(_PLAIN_NAME.fullmatch, folders), key=lambda x: (x.count("/"), x))
-    if not names:
-        return workflow
-    variables = {UNSENT: ":".join(names[:_MAX_FOLDERS])}
-    tasks = (replace(x, env=variables | x.env) if _is_watched(x) else x for x in workflow.tasks)
-    return replace(workflow, tasks=tuple(tasks))
-
-
-def _is_watched(task: Task) -> bool:
-    """For the others, Grampus itself lists all folders."""
-    return isinstance(task.action, Python | Shell) and task.reuse is not True and not task.engine
 
 
 def describe_unsent(name: str, exclusion: str) -> str:

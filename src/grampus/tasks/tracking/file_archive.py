@@ -10,15 +10,14 @@ import os
 import posixpath
 import stat
 import zipfile
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
 from operator import itemgetter
-from typing import IO, TYPE_CHECKING, Literal, NamedTuple, Protocol
+from typing import IO, TYPE_CHECKING, Literal, NamedTuple
 
 from grampus.domain.credential_files import find_credentials, is_hidden
 from grampus.domain.run import BLOB_LIMIT, MAX_KEPT_FILES
 from grampus.domain.scalars.size import describe_size
-from grampus.domain.training.folder_changes import CHANGES_MEMBER
 from grampus.domain.training.gang_files import UNMATCHED
 from grampus.domain.training.outcome import MAX_LEFT_OUT
 from grampus.domain.training.unlisted_files import CURE, MAX_UNLISTED_BYTES, OVER_LIMIT, UNLISTED
@@ -83,17 +82,6 @@ class Packed(NamedTuple):
     #: About how many bytes of the archive its unlisted files take, and their paths.
     unlisted: int = 0
     unlisted_paths: Sequence[str] = ()
-    #: The content of its `CHANGES_MEMBER`, if it has one.
-    changes: bytes = b""
-
-
-class FolderChanges(Protocol):
-    #: The real paths of files that belong to earlier tasks, so only their exact names select them.
-    untouched: set[str]
-    #: Those of them that nothing selects.
-    stand_ins: set[str]
-
-    def encode(self, members: Mapping[str, zipfile.ZipInfo]) -> bytes: ...
 
 
 def pack(
@@ -103,17 +91,13 @@ def pack(
     require_room: Callable[[int], None] = lambda size: None,
     extras: Iterable[Extra] = (),
     unlisted: Iterable[Extra] = (),
-    changes: FolderChanges | None = None,
 ) -> Packed:
     """Writes the archive to `target`. `masks` has the secrets that no file may contain. It first
     calls `require_room` with the size of the files. Of `unlisted`, it takes those that nothing else
     selects. Raises OSError."""
-    search, named = _Search(), list[str]()
+    search = _Search()
     for source in sources:
         search.add(source)
-        named += [f"{source.folder}/{pattern}" for pattern in source.patterns]
-    if changes is not None and changes.untouched:
-        search.drop(changes.untouched.difference(map(os.path.realpath, named)) | changes.stand_ins)
     search.add_extras(extras)
     search.add_unlisted(unlisted)
     unlisted_sizes: dict[str, int] = {}
@@ -141,13 +125,10 @@ def pack(
                 left_out.append(LeftOut(own_name, reason, "withheld"))
             else:
                 left_out.append(LeftOut(own_name, f"{reason}. {CURE}"))
-        members = dict(zip(kept, archive.filelist, strict=True))
-        if listed := b"" if changes is None else changes.encode(members):
-            archive.writestr(zipfile.ZipInfo(CHANGES_MEMBER), listed)
     # One pattern may name what another has withheld.
     left_out = [x for x in left_out if x.kind != "withheld" or x.name not in search.files]
     left_out = list(dict.fromkeys(left_out))
-    return Packed(kept, left_out, (), sum(unlisted_sizes.values()), tuple(unlisted_sizes), listed)
+    return Packed(kept, left_out, (), sum(unlisted_sizes.values()), tuple(unlisted_sizes))
 
 
 def _room_for(name: str, size: int) -> int:
@@ -180,10 +161,6 @@ class _Search:
                 self._matched.add(pattern)
             elif source.is_expected and pattern not in self._matched:
                 self.left_out.append(LeftOut(pattern, UNMATCHED, "unmatched"))
-
-    def drop(self, paths: set[str]) -> None:
-        files = self.files.items()
-        self.files = {name: each for name, each in files if os.path.realpath(each[2]) not in paths}
 
     def add_extras(self, extras: Iterable[Extra]) -> None:
         """Add them last. Like the files of earlier attempts, they only fill gaps."""

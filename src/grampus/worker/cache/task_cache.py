@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-import shutil
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -47,7 +46,6 @@ TIMEOUT_S = 60.0
 _MAX_REPORT_BYTES = 64 * 1024 * 1024
 #: In the attempt's folder of `AttemptTracking`. No task has these names.
 _MISS, _REPORT, _EMPTY = "miss.json", "observed.json", "empty.project"
-_START = "start.files"
 
 
 class Transfer(Protocol):
@@ -147,9 +145,8 @@ class TaskCache:
         folder = self._folder_of(stem)
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         if miss.around is not None:
-            start = str(folder / _START) if (folder / _START).exists() else bundle
             roots = miss.around.roots | {
-                PROJECT: os.path.realpath(start or self.empty_folder(stem))
+                PROJECT: os.path.realpath(bundle or self.empty_folder(stem))
             }
             miss = replace(miss, around=replace(miss.around, roots=roots))
             blobs = self._transfer.blobs.path("0" * 64).parent.parent
@@ -164,11 +161,6 @@ class TaskCache:
         (records := self._records_of(stem)).mkdir(mode=0o700, parents=True, exist_ok=True)
         (records / _MISS).write_bytes(msgspec.json.encode(miss))
         return process
-
-    async def remember_folder(self, stem: str, own: str) -> None:
-        """For an attempt that doesn't start with just its bundle. Raises OSError."""
-        start = self._folder_of(stem) / _START
-        await asyncio.to_thread(shutil.copytree, own, start, dirs_exist_ok=True)
 
     def empty_folder(self, stem: str) -> str:
         """Returns the project folder of an attempt that has no bundle."""

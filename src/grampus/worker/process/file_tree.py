@@ -65,19 +65,6 @@ def _is_entry_unmodified(entry: os.DirEntry[str]) -> bool:
     return is_deployed_time(entry.stat(follow_symlinks=False).st_mtime_ns)
 
 
-def walk_without_caches(
-    folder: str, skipped: Collection[str] = ()
-) -> Iterator[tuple[str, list[str], list[str]]]:
-    """Like `os.walk`, with relative paths that end with a slash. That of the top is ""."""
-    for parent, names, files in os.walk(folder):
-        is_cache = os.path.basename(parent) == _CACHE or not _CACHE_MARKS.isdisjoint(files)
-        if is_cache or parent[len(folder) + 1 :] in skipped:
-            names.clear()
-            continue
-        names.sort()
-        yield f"{parent}/"[len(folder) + 1 :], names, files
-
-
 def written_files(
     folder: str,
     source: str = "",
@@ -92,8 +79,12 @@ def written_files(
     compared with it; they start with "/"."""
     places = ("",) if touched is None else tuple(f"{path}/" for path in touched)
     has_source = os.path.isdir(source)
-    for inside, names, files in walk_without_caches(folder, skipped):
-        parent = f"{folder}/{inside}"[:-1]
+    for parent, names, files in os.walk(folder):
+        is_cache = os.path.basename(parent) == _CACHE or not _CACHE_MARKS.isdisjoint(files)
+        if is_cache or parent[len(folder) + 1 :] in skipped:
+            names.clear()
+            continue
+        names.sort()
         if with_links:  # A bundle has none, so they are all new.
             yield from filter(os.path.islink, (f"{parent}/{name}" for name in (*names, *files)))
         for name in sorted(files):

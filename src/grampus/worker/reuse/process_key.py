@@ -29,11 +29,11 @@ _encode = msgspec.msgpack.Encoder().encode
 
 
 def shared_process(
-    invocation: Invocation, process: Process, folder: str, cleanings: int = 0, alone: str = ""
+    invocation: Invocation, process: Process, folder: str, cleanings: int = 0
 ) -> SharedProcess:
     """Returns the description of the process that an attempt with `reuse` needs. `folder` is its
     working directory. `cleanings` counts how often its environment has lost added files, which an
-    earlier process may need. `alone` names the attempt if it can't share a process."""
+    earlier process may need."""
     made = plan(invocation.spec)
     task = made.task
     assert isinstance(task.action, Python)
@@ -41,8 +41,6 @@ def shared_process(
         invocation.workflow,
         invocation.version,
         invocation.bundle,
-        invocation.upstream_changes,
-        alone,
         task.action.call.partition(":")[0],
         sorted(invocation.secrets.items()),
         made.secret_files,

@@ -42,7 +42,6 @@ from grampus.tasks.tracking.file_archive import (
     MAX_BYTES,
     MAX_FILES,
     Extra,
-    FolderChanges,
     LeftOut,
     Packed,
     Source,
@@ -235,12 +234,11 @@ class AttemptTracking:
         bundle: str,
         unlisted: Sequence[Extra] = (),
         has_failed: bool = False,
-        changes: FolderChanges | None = None,
     ) -> tuple[str | None, int, Packed]:
         """Stores the files of an ended attempt as a blob of this machine. Returns its hash, or None
         without files, its size and its contents. Raises OSError and DecodeError."""
         root = self.records_of(stem)
-        sources = self._sources(stem) if self.keeps_files(stem) or not (unlisted or changes) else []
+        sources = self._sources(stem) if self.keeps_files(stem) or not unlisted else []
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
         inherited = str(self.folder_of(stem) / _EARLIER)
         patterns = [pattern for source in sources for pattern in source.patterns]
@@ -250,10 +248,11 @@ class AttemptTracking:
         path.unlink(missing_ok=True)  # One that an earlier process has left may be a blob.
         try:
             with open(path, "wb") as archive:
-                room = blobs.require_spare
-                packed = pack([earlier, *sources], archive, masks, room, extras, unlisted, changes)
+                packed = pack(
+                    [earlier, *sources], archive, masks, blobs.require_spare, extras, unlisted
+                )
             packed.left_out.extend(too_large)
-            if not (packed.kept or packed.changes):
+            if not packed.kept:
                 return None, 0, packed
             size = path.stat().st_size
             if not sources:

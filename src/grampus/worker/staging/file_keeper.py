@@ -7,6 +7,7 @@ is deleted with the run.
 from __future__ import annotations
 
 import asyncio
+import filecmp
 import os
 import re
 import shutil
@@ -25,12 +26,7 @@ from grampus.domain.credential_files import find_credentials
 from grampus.domain.definition.polling import NOT_YET_EXIT
 from grampus.domain.run import OUTPUT_NOT_KEPT, Value
 from grampus.domain.templates.template import texts_in
-from grampus.domain.training.outcome import (
-    MAX_CHANGED_PATH,
-    MAX_INLINE_CHANGES,
-    MAX_PUBLISHED_CHANGES,
-    KeptFiles,
-)
+from grampus.domain.training.outcome import KeptFiles
 from grampus.domain.values.later_use import DIFFERS, WATCHED_FILES
 from grampus.domain.values.trailer import read_trailer
 from grampus.storage.blob_store import LocalBlobStore
@@ -47,8 +43,6 @@ from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import retry_delays
 from grampus.worker.staging.dbt_output import without_dbt_output
-from grampus.worker.staging.handover.own_changes import OwnChanges
-from grampus.worker.staging.handover.placing import load_record
 from grampus.worker.staging.left_files import (
     find_dangling,
     judge,
@@ -89,8 +83,6 @@ class FileKeeper:
         self._leftovers: dict[str, str] = {}
         #: Those of them that are kept, even if nothing lists them.
         self._unlisted: list[Extra] = []
-        #: What later tasks are to find in their folders; None if nothing is handed on.
-        self._changes: OwnChanges | None = None
         self._tracking, self._staged, self._ended = tracking, staged, ended
         self._mask: Callable[[str], str] = str if staged.masks is None else staged.masks.mask_text
         self._held = tracking.held_folder(staged.stem)
@@ -143,9 +135,6 @@ class FileKeeper:
         folder, staged = self._folder, self._staged
         self._written = list(islice(self._find_written(), _MAX_WRITTEN_FILES))
         names = [each[len(folder.path) + 1 :] for each in self._written]
-        if folder.is_guarded and not folder.is_job and os.path.isdir(folder.path):
-            self._changes = self._find_changes()
-            names = list(dict.fromkeys((*names, *self._changes.written)))
         names = [each for each in (*names, *self._unsaved) if each != SCRIPT_FILE]
         if self._carried or self._stored:
             names = [each for each in names if not self._is_carried(PurePath(each))]
@@ -166,35 +155,6 @@ class FileKeeper:
                     self._unlisted.append(Extra(name, path, status))
         staged.has_files_folder |= bool(self._unlisted)
 
-    def _find_changes(self) -> OwnChanges:
-        folder, staged = self._folder, self._staged
-        inherited = load_record(self._tracking.records_of(staged.stem))
-        changes = OwnChanges(folder.path, staged.source, inherited, self._explain_absence)
-        changes.find(folder.datasets, staged.touched)
-        names = [x for x in changes.names() if x.isprintable() and self._mask(x) == x]
-        if folder.result_is_read and self._carried:
-            names = [each for each in names if not self._has_moved(each)]
-        names = without_dbt_output(folder.path, [x for x in names if x != SCRIPT_FILE])
-        names = without_scratch(staged.source, folder.scratch, names)
-        changes.keep_only(set(names) if self._has_succeeded else ())
-        staged.has_files_folder |= bool(changes.names())
-        return changes
-
-    def _has_moved(self, name: str) -> bool:
-        """Returns True if a returned file leaves no stand-in. The next task would return those in a
-        folder with its own files, and each element of a `map` would get those of all before it."""
-        is_element = self._staged.stem.count(".") > 1
-        if is_element and PurePath(name) in self._carried:
-            return True
-        return not self._carried.isdisjoint(PurePath(f"{name}_").parents)
-
-    def _explain_absence(self, name: str) -> str:
-        if os.path.islink(f"{self._folder.path}/{name}"):
-            return "has made it a link, and links aren't handed on. Copy the file instead"
-        if self._is_carried(PurePath(name)):
-            return "has returned or stored it. Use that copy, or also list the file in `files`"
-        return "has put credentials into it, which aren't handed on. Write it again in this task"
-
     def _find_written(self, source: str = "") -> Iterator[str]:
         folder, touched = self._folder, self._staged.touched
         return written_files(folder.path, source, skipped=folder.datasets, touched=touched)
@@ -214,8 +174,8 @@ class FileKeeper:
             await asyncio.sleep(next(delays))
 
     def _pack(self, blobs: LocalBlobStore, may_repeat: bool) -> tuple[KeptFiles | None, Packed]:
-        staged, changes = self._staged, self._changes
-        if not (staged.keeps_files or self._unlisted or (changes and changes.names())):
+        staged = self._staged
+        if not (staged.keeps_files or self._unlisted):
             return None, Packed([], [])
         blob, size = None, 0
         if staged.has_secrets and staged.masks is None:
@@ -224,21 +184,17 @@ class FileKeeper:
             try:
                 blob, size, packed = self._tracking.keep_files(
                     staged.stem, staged.masks, blobs, self._ended.cause == "end", staged.source,
-                    self._unlisted, not self._has_succeeded, changes,
+                    self._unlisted, not self._has_succeeded,
                 )  # fmt: skip
             except (OSError, msgspec.DecodeError) as error:
                 if may_repeat and isinstance(error, OSError) and error.errno in FULL_DISK:
                     raise
                 why = error.strerror if isinstance(error, OSError) else error
                 packed = _nothing_kept(f"the worker could not store them: {why}")
-        if not (packed.kept or packed.left_out or packed.changes):
+        if not packed.kept and not packed.left_out:
             return None, packed
-        files = KeptFiles(blob, size, len(packed.kept), describe(packed.left_out, self._mask))
-        if changes is not None and packed.changes:
-            inline = packed.changes if len(packed.changes) <= MAX_INLINE_CHANGES else b""
-            names = [x for x in changes.of_published_files() if len(x) <= MAX_CHANGED_PATH]
-            files = replace(files, changes=inline, published=tuple(names[:MAX_PUBLISHED_CHANGES]))
-        return files, packed
+        left_out = describe(packed.left_out, self._mask)
+        return KeptFiles(blob, size, len(packed.kept), left_out), packed
 
     def _settle(self, read: ResultRead, packed: Packed, returned: Mapping[str, str]) -> ResultRead:
         folder, staged, has_succeeded = self._folder, self._staged, self._has_succeeded
@@ -255,6 +211,7 @@ class FileKeeper:
         if has_succeeded:
             scratch = self._tracking.scratch_folder(staged.stem)
             changes = list(map(self._mask, _changes_to_inputs(scratch)))
+            changes += self._changes_to_sent_files(packed)
             if changes and staged.invocation is not None and staged.invocation.is_guarded:
                 loss = loss or DIFFERS + changes.pop()
             warnings += changes
@@ -274,6 +231,24 @@ class FileKeeper:
         elif loss:
             warnings.insert(0, loss)
         return replace(read, warnings=(*warnings, *read.warnings))
+
+    def _changes_to_sent_files(self, packed: Packed) -> list[str]:
+        """Describes the unlisted files of which later tasks would read the old content."""
+        invocation, source = self._staged.invocation, self._staged.source
+        if invocation is None or not (source and invocation.has_later_readers):
+            return []
+        changed, unlisted = [], set(packed.unlisted_paths)
+        for name, path in self._leftovers.items():
+            with suppress(OSError):  # The bundle doesn't have it.
+                if path in unlisted and not filecmp.cmp(path, f"{source}/{name}", shallow=False):
+                    changed.append(name)
+        if not changed:
+            return []
+        return [
+            f"it changed its copy of {name_by_folder(changed, self._mask)}, but later tasks get"
+            " what you published. Pass such a file on, as a returned Path or with `files`. If no"
+            " task reads it, list it in `scratch` or `files`, or leave it out with `exclude`"
+        ]
 
     def _may_defer(self) -> bool:
         """A deferred Airflow task resumes in another folder, where it may miss its files."""

@@ -218,8 +218,6 @@ class OutputReader:
         if staged.masks is not None:
             warnings = [staged.masks.mask_text(text) for text in warnings]
             losses = [staged.masks.mask_text(text) for text in losses]
-        if staged.doubt and ended.cause == "exit":  # It also explains an error in parsing the file.
-            read = read.as_failure(staged.doubt, (OUTPUT_NOT_KEPT,))
         has_succeeded = ended.cause == "exit" and ended.exit == 0 and not read.broken
         if losses and has_succeeded and record is not None and record.is_guarded:
             read = read.as_failure(losses.pop(0), (OUTPUT_NOT_KEPT,))

@@ -52,7 +52,6 @@ from grampus.worker.staging.needed_blobs import (
     needed_inputs,
 )
 from grampus.worker.staging.needs.code import CachedResult, Code, Environment, OwnPackages
-from grampus.worker.staging.needs.handover import DoubtfulFiles, UpstreamChanges
 from grampus.worker.staging.needs.inputs import Inputs
 from grampus.worker.staging.needs.lasting import Checkpoints, Datasets, Home
 from grampus.worker.staging.needs.machine import Gpus, Spark
@@ -67,14 +66,12 @@ NEEDS: tuple[type[Need], ...] = (
     Spark,
     Code,
     Environment,
-    UpstreamChanges,
     CachedResult,
     OwnPackages,
     Checkpoints,
     Inputs,
     Datasets,
     Home,
-    DoubtfulFiles,
     Gpus,
 )
 #: How long bundle and inputs of an attempt may take to arrive.

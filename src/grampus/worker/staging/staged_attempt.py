@@ -91,9 +91,6 @@ class StagedAttempt(Struct):
     resumes: bool = False
     #: What the worker knows it has lost. That fails it, if it is guarded.
     losses: tuple[str, ...] = ()
-    #: Whether its folder has files that it must not read, and why it fails if it has read one.
-    has_doubtful_files: bool = False
-    doubt: str = ""
     #: Whether it keeps files, and whether it has a folder for them or for those of other tasks.
     keeps_files: bool = False
     has_files_folder: bool = False

@@ -266,9 +266,7 @@ class StagedAttempts:
             assert staged.folder is not None
             seal = staged.dependencies.environment_seal if staged.dependencies else None
             cleanings = seal.cleanings if seal else 0
-            # A process stays in the folder of its first attempt, and only that one is watched.
-            alone = staged.stem if staged.has_doubtful_files else ""
-            shared = shared_process(staged.invocation, process, staged.folder, cleanings, alone)
+            shared = shared_process(staged.invocation, process, staged.folder, cleanings)
         return Launch(
             n=n,
             argv=process.argv,

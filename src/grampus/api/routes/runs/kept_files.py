@@ -10,7 +10,6 @@ from grampus.api.backend import BlobStore
 from grampus.api.routes.runs.archive_index import index_of
 from grampus.domain.access.caller import Caller
 from grampus.domain.access.roles import Role
-from grampus.domain.training.folder_changes import CHANGES_MEMBER
 from grampus.domain.training.gang_files import UNMATCHED, join_files, unmatched_by_all
 from grampus.domain.training.unlisted_files import UNLISTED
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -81,7 +80,7 @@ async def list_archives(blobs: BlobStore, archives: Archives) -> Listing:
         for path, member in joined.owners.items()
     }
     for member, index in indexes.items() if archives.is_for_author else ():
-        for path in sorted(index.keys() - listed[member].keys() - {CHANGES_MEMBER}):
+        for path in sorted(index.keys() - listed[member].keys()):
             name = path.removeprefix(UNLISTED)
             kept = KeptFile(archives.hashes[member], index[path])
             files[f"{member}/{name}" if name in files else name] = kept

@@ -57,14 +57,14 @@ def metric_answer(metric: MetricSummary) -> MetricAnswer:
 
 def outcome_fields(outcome: Outcome) -> dict[str, Any]:
     """Returns the fields of `AttemptAnswer` that come from the outcome."""
-    summary, files = outcome.summary or Summary(), outcome.files
+    summary = outcome.summary or Summary()
     return {
         "cause": outcome.cause,
         "blamed": outcome.blamed,
         "usage": outcome.usage and UsageAnswer.of(outcome.usage),
         "metrics": {name: metric_answer(each) for name, each in summary.metrics.items()},
         "params": summary.params,
-        "files": FilesAnswer.of(files) if files and (files.count or files.left_out) else None,
+        "files": outcome.files and FilesAnswer.of(outcome.files),
         "image": outcome.image,
         "cache": outcome.cache,
         "cached_from": outcome.cached_from or None,

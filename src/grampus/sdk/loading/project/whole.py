@@ -304,7 +304,7 @@ class WholeFiles(SourceFiles):
 
         sent = [x for x in modules if x.suffix == ".py" and self.can_send(str(x))]
         unsent = UnsentPaths(self._project.rule, workflow, is_known)
-        self._refuse(workflow, unsent, named, sent, "`exclude`")
+        self._refuse(unsent, named, sent, "`exclude`")
 
     def check_import(self, workflow: Workflow, reads: Sequence[Path]) -> None:
         """Reports how the import of a workflow's file, which has read `reads`, would differ on a

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 from grampus.worker.datasets.deployed_files import set_time
@@ -13,15 +13,10 @@ from grampus.worker.staging.datasets.filling import Part
 
 
 def date_inputs(
-    workflow: str,
-    bundle: Contents,
-    work: str,
-    parts: Sequence[Part],
-    now: int,
-    inherited: Collection[str] = (),
+    workflow: str, bundle: Contents, work: str, parts: Sequence[Part], now: int
 ) -> None:
-    """Dates the deployed files in `work`, and leaves those in datasets to their parts. Those that
-    earlier tasks have changed keep their times. It blocks, and raises OSError."""
+    """Dates the deployed files in `work`, and leaves those in datasets to their parts. It blocks,
+    and raises OSError."""
     inside = tuple(f"/{part.folder}/" for part in parts)
     shown = {f"/{x.folder}/{name}" for x in parts for name in x.opened.deployed.shown}
     paths: dict[str, object] = {path: tuple(content) for path, content in bundle.files.items()}
@@ -39,7 +34,7 @@ def date_inputs(
         now * 1_000_000,
     )
     os.utime(work)  # No later attempt may take the folder for an unchanged one.
-    for path in times.deployed.keys() - shown - {f"/{x.rstrip('/')}" for x in inherited}:
+    for path in times.deployed.keys() - shown:
         set_time(Path(work + path), times.deployed[path])
     for part, start in zip(parts, inside, strict=True):
         name = part.given.key

@@ -75,11 +75,9 @@ class DatasetLending:
         held: str,
         fetch: FetchBlob,
         on_progress: Callable[[str], None],
-        inherited: Collection[str] = (),
     ) -> None:
-        """Sets `staged.datasets`. `held` is as in `Loan`, and `inherited` has the paths that
-        earlier tasks have changed. Raises BlobLost, TaskFailure, CannotStartHere, what `fetch`
-        raises, and OSError, after which it can be called again."""
+        """Sets `staged.datasets`. `held` is as in `Loan`. Raises BlobLost, TaskFailure,
+        CannotStartHere, what `fetch` raises, and OSError, after which it can be called again."""
         invocation = staged.invocation
         assert invocation is not None
         assert staged.folder is not None
@@ -107,7 +105,7 @@ class DatasetLending:
         contents = Contents() if staged.unpacked is None else staged.unpacked.contents
         date = partial(date_inputs, invocation.workflow, contents, state.work, parts, self._now())
         if parts:
-            await parts[0].thread().run(partial(date, inherited))
+            await parts[0].thread().run(date)
         async with self.filler.booking(parts, on_progress):
             for part in parts:
                 if part.given.key not in state.filled:

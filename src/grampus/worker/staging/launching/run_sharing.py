@@ -121,8 +121,6 @@ def _why_own_process(task: Task, invocation: Invocation, process: Process) -> st
             return f"it sets `{option}`"
     if invocation.gpus or invocation.members:
         return "it uses GPUs or several nodes"
-    if any(name.endswith("/") for name in invocation.doubtful_paths):
-        return "its code names a folder whose files weren't sent"
     if not task.slots:
         return "it occupies no slot"
     if task.cwd is not None and is_template(task.cwd):

@@ -145,7 +145,6 @@ class LaunchSteps:
             (made.is_booked, self._add_resources),
             (task.endpoint is None, self._add_metrics),
             (staged.datasets, self._add_datasets),
-            (invocation.follows_changes, self._stay_in_folder),
             (task.engine, self._add_engine),
             (staged.home, self._add_home),
             (task.files or task.mlflow or max_kept(task.env), self._keep_files),
@@ -334,10 +333,6 @@ class LaunchSteps:
             return replace(process, why_no_fork="it uses a dataset")
         # A fork server would import the module from another path, and without the dataset's files.
         return replace(process, why_no_module="it uses a dataset")
-
-    def _stay_in_folder(self, attempt: _Attempt, process: Process) -> Process:
-        """The `__file__` of a shared module is in the bundle."""
-        return replace(process, why_no_module="its folder differs from what was published")
 
     def _add_engine(self, attempt: _Attempt, process: Process) -> Process:
         from grampus.tasks.engines.keys import make_certificate

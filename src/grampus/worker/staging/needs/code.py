@@ -14,6 +14,7 @@ from grampus.domain.definition.file_dates import FileDates
 from grampus.domain.training.job_files import JOB_TASK
 from grampus.domain.workbench import is_interpreter
 from grampus.domain.workflow import Python, Shell
+from grampus.errors import Refused
 from grampus.protocol import Invocation
 from grampus.tasks.launch import TaskFailure, plan
 from grampus.worker.cache.surroundings import surroundings_of
@@ -29,7 +30,12 @@ from grampus.worker.staging.checks.sharing import EVER, Since
 from grampus.worker.staging.checks.warnings import describe_changed_bundle
 from grampus.worker.staging.environments.dependencies import NONE, Dependencies
 from grampus.worker.staging.environments.environment_build import EnvironmentFailed
-from grampus.worker.staging.needed_blobs import needed_bundle, needed_model_part
+from grampus.worker.staging.needed_blobs import (
+    BlobLost,
+    NeededBlob,
+    needed_bundle,
+    needed_model_part,
+)
 from grampus.worker.staging.needs.inputs import has_received_files
 from grampus.worker.staging.needs.need import Deadline, Need
 
@@ -107,8 +113,6 @@ class Code(Need):
             staged.has_written = True  # Its folders may be large, so a thread has to look.
         elif staged.process.is_shared:
             staged.has_written = not is_top_unmodified(path) and os.path.exists(path)
-        elif self.invocation.follows_changes:
-            staged.has_written = True  # Its folder differs from the bundle anyway.
         else:
             if staged.step is not None:
                 folders.excuse_move(staged.folder)
@@ -238,9 +242,6 @@ class CachedResult(Need):
             if isinstance(found, Hit):
                 return found
             await read_bundle(self)  # The cache's record names the files that are there.
-            if self.invocation.follows_changes:
-                assert self.staged.folder is not None
-                await self.stores.cache.remember_folder(self.staged.stem, self.staged.folder)
             self.staged.miss = found
         return None
 
@@ -251,8 +252,7 @@ class CachedResult(Need):
         if plan(invocation.spec).task.image is not None:
             return Miss(invocation.cache.key, "tasks in an image can't be cached", None)
         used = staged.dependencies or NONE
-        has_files = staged.source or invocation.follows_changes
-        project = staged.folder if has_files else stores.cache.empty_folder(staged.stem)
+        project = staged.folder if staged.source else stores.cache.empty_folder(staged.stem)
         variables = same_everywhere({**stores.settings.env, **used.variables}, stores.view)
         around = surroundings_of(
             invocation, variables, used.environment, project, str(stores.folder.absolute())
@@ -340,7 +340,15 @@ async def read_bundle(need: Need) -> None:
 async def _fetch_dates(need: Need) -> FileDates | None:
     if (given := need.invocation.file_dates) is None:
         return None
-    return FileDates.decode(await need.read_given(given, "the dates of its files"))
+    if given.data is not None:
+        return FileDates.decode(given.data)
+    needed = NeededBlob(given.hash, "the dates of its files", "")
+    try:
+        await need.stores.blobs.fetch_for(need.staged.n, needed, need.staged.since.data)
+    except BlobLost:  # The next leader stores them again.
+        raise Refused(f"the server no longer has {needed.what}") from None
+    file = Path(need.stores.transfer.path(given.hash))
+    return FileDates.decode(await asyncio.to_thread(file.read_bytes))
 
 
 def since_for_bundle(invocation: Invocation, since: Since) -> Since:

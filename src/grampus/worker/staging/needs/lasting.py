@@ -25,7 +25,6 @@ from grampus.worker.staging.booked.checkpoint_sync import (
     describe_suspects,
     sync_checkpoints,
 )
-from grampus.worker.staging.handover.placing import load_record
 from grampus.worker.staging.needs.code import read_bundle, unpack
 from grampus.worker.staging.needs.need import Deadline, Need
 
@@ -93,11 +92,7 @@ class Datasets(Need):
         if self._has_deployed_files():
             await read_bundle(self)
         held, fetch = stores.tracking.held_folder(staged.stem), partial(self.fetch, deadline)
-        source, inherited = (
-            staged.source or None,
-            load_record(stores.tracking.records_of(staged.stem)),
-        )
-        await stores.datasets.lend(staged, source, held, fetch, on_progress, inherited)
+        await stores.datasets.lend(staged, staged.source or None, held, fetch, on_progress)
         if staged.checkpoints and (writes := write_folders(plan(self.invocation.spec).task)):
             from grampus.worker.datasets import unsaved_writes
 

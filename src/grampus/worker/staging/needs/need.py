@@ -8,8 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from grampus.errors import Refused
-from grampus.protocol.attempts import GivenBytes, Invocation
+from grampus.protocol import Invocation
 from grampus.tasks.launch import LaunchSettings, plan
 from grampus.worker.cache.task_cache import Hit, TaskCache
 from grampus.worker.core.inputs import ResultRead
@@ -28,7 +27,7 @@ from grampus.worker.staging.datasets.lending import DatasetLending
 from grampus.worker.staging.environments.dependencies import SharedFolders
 from grampus.worker.staging.environments.layers import Layers
 from grampus.worker.staging.mlflow_port import MlflowPort
-from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob, NeededBlobs
+from grampus.worker.staging.needed_blobs import NeededBlob, NeededBlobs
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.teams.folders import TeamFolders
@@ -162,14 +161,3 @@ class Need:
         deadline.postpone(blob.size)
         with self.stores.transfer.watching(blob.hash, deadline.postpone):
             await self.stores.blobs.fetch_for(staged.n, blob, since)
-
-    async def read_given(self, given: GivenBytes, what: str) -> bytes:
-        if given.data is not None:
-            return given.data
-        staged = self.staged
-        try:
-            needed = NeededBlob(given.hash, what, "")
-            await self.stores.blobs.fetch_for(staged.n, needed, staged.since.data)
-        except BlobLost:  # The next leader stores it again.
-            raise Refused(f"the server no longer has {what}") from None
-        return await asyncio.to_thread(Path(self.stores.transfer.path(given.hash)).read_bytes)
