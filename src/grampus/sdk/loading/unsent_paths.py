@@ -73,6 +73,8 @@ class UnsentPaths:
             return False
         if any(map(path.is_relative_to, self._datasets)) or is_local_dataset(path):
             return False
+        if path.suffix == ".log" and not path.stat().st_size:
+            return False  # Importing the workflow's file creates it, if that configures `logging`.
         if path.is_dir():
             if not any(files for _, _, files in os.walk(path)):
                 return False

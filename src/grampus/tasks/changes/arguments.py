@@ -18,7 +18,10 @@ from grampus.tasks.values.carried_files import original_name
 _MAX_ELEMENTS = 5_000
 #: A brief check has this fraction of the limits.
 _BRIEF_SHARES = 100
-SEED_ADVICE = "Pass each call a seed of its own, and create the generator in the task"
+SEED_ADVICE = (
+    "Pass each call a seed of its own, and create the generator in the task, or give that seed to"
+    " the library as `random_state`"
+)
 
 
 class WatchedArgument:
