@@ -9,7 +9,7 @@ from unittest.mock import MagicMock
 import pytest
 
 import grampus
-from grampus.domain.values.later_use import is_global
+from grampus.domain.values.later_use import is_global, is_unseen
 from grampus.sdk.flow import WorkflowFunction
 from grampus.sdk.loading.load import load
 from tests.support.differential.running import imported
@@ -63,7 +63,9 @@ def test_an_example_is_not_refused(name, tmp_path, monkeypatch):
     for traced in (each.trace() for each in flows):
         assert traced.workflow.tasks
         assert not [each for each in traced.problems if re.search(REFUSALS, each.message)]
-        assert not [x for each in traced.workflow.later_uses.values() for x in each if is_global(x)]
+        uses = [use for each in traced.workflow.later_uses.values() for use in each]
+        # An unseen write is only looked for, and fails nothing unless it happens.
+        assert not [use for use in uses if is_global(use) and not is_unseen(use)]
 
 
 PIPELINE = """
