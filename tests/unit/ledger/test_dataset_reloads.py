@@ -295,10 +295,15 @@ def test_a_retry_sees_a_correction_and_names_the_reader_that_did_not():
     assert (read_during_publishing(site), site.warnings(whole)) == (["corrected"] * 2, [])
 
 
-@pytest.mark.parametrize(("date", "calls", "warns"), [(2, 1, True), (4, 1, False), (2, 2, False)])
-def test_a_function_that_never_calls_its_writer_warns_of_a_later_date(date, calls, warns):
+@pytest.mark.parametrize("is_earlier", [False, True])
+@pytest.mark.parametrize(("date", "calls", "wrong"), [(2, 1, True), (4, 1, False), (2, 2, False)])
+def test_a_function_that_skips_its_writer_and_reads_a_later_date_fails(
+    date, calls, wrong, is_earlier
+):
     site, driver = Site(), Task("main", Python("m:main"), dynamic="driver", slots=0)
     load_and_mail(driver, writer(dynamic="called"), reader(dynamic="called"), site=site)
+    if is_earlier:
+        site.queries().database.execute("INSERT INTO earlier_version VALUES ('w', 1)")
 
     def run_function(date, names):
         run = site.start("w", date)
@@ -313,8 +318,13 @@ def test_a_function_that_never_calls_its_writer_warns_of_a_later_date(date, call
     for each in (1, 3):
         run_function(each, ["load"])
     run = run_function(date, ["report", "load"][:calls])
-    assert ("a later date" in str(site.warnings(run))) == warns
-    assert mailed(site, date)[0] == f"day{date if calls == 2 else date - 1}"
+    assert ("a later date" in str(site.warnings(run))) == (wrong and is_earlier)
+    ended = site.queries().run(run)
+    if wrong and not is_earlier:
+        assert (ended.state, "a later date" in ended.reason) == ("FAILED", True)
+    else:
+        assert ended.state == "SUCCEEDED"
+        assert mailed(site, date)[0] == f"day{date if calls == 2 else date - 1}"
 
 
 def test_the_dates_of_one_repair_do_not_warn_about_each_other():

@@ -250,7 +250,9 @@ def _end_if_done(tx: RunTransaction, at: int, row: RunRow) -> bool:
         if graph.is_dynamic:  # Its function may not have called a writer.
             if state == RunState.SUCCEEDED:
                 withdraw_writes(tx, at, row.id, graph, END)
-            leave_bases(tx, row.id, graph, range(len(graph.tasks)))
+            fault = leave_bases(tx, row.id, graph, range(len(graph.tasks)))
+            if fault and state == RunState.SUCCEEDED:
+                state, reason = RunState.FAILED, fault
     if graph.workflow.atomic:
         state, reason = end_atomic_run(tx, at, row.id, state, reason)
     end_run(tx, at, row, state, reason)
