@@ -173,6 +173,7 @@ def test_a_write_that_is_not_kept_fails_the_task_that_ignores_it(client):
         "clear": "UPDATE in Airflow's table task_instance, for first",
         "push": "INSERT in Airflow's table xcom, for first",
         "list": "can't list Airflow's table variable",
+        "log": "table log, which is always empty",
         "own_table": "INSERT in Airflow's table seen",
     }.items():
         assert (tasks[name].state, words in tasks[name].reason) == ("FAILED", True), tasks[name]

@@ -189,6 +189,7 @@ WRITES = {
         "key", 1, task_id="first", dag_id=run.dag_id, run_id=run.run_id
     ),
     "list": lambda session, run: session.query(Variable).all(),
+    "log": lambda session, run: session.query(Log).count(),
     "own_table": lambda session, run: [
         session.execute(text(sql))
         for sql in ("CREATE TABLE seen (file TEXT)", "INSERT INTO seen VALUES ('a.csv')")
@@ -206,7 +207,7 @@ with DAG("warned", **MANUAL):
     def cleanup(ti=None):
         with create_session() as session:
             session.query(XCom).filter(XCom.dag_id == "warned").delete()
-            return session.query(Log).count()
+            session.query(Log).delete()
 
     cleanup()
 

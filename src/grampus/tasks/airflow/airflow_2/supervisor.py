@@ -27,7 +27,7 @@ from grampus.tasks.airflow.engine.assets import Assets
 from grampus.tasks.airflow.engine.attempt import Attempt
 from grampus.tasks.airflow.other_runs import Runs
 from grampus.tasks.failure import TaskFailure, one_line
-from grampus.tasks.reports.run_warnings import warn
+from grampus.tasks.reports.run_warnings import refuse, warn
 
 _ITEMS = {"variable": "key", "connection": "conn_id"}
 #: Airflow reads these in passing, and they are as empty as they would be there.
@@ -36,6 +36,8 @@ _RIGHTLY_EMPTY = BOOKKEEPING - {"log", "task_fail", "dataset_event"} | {
     "dag_schedule_dataset_reference", "task_outlet_dataset_reference",
 }  # fmt: skip
 _KNOWN = history.TABLES | other_dags.TABLES | _ITEMS.keys() | _RIGHTLY_EMPTY
+#: Airflow itself never reads these in a task, so a query of them is a report that would be wrong.
+_RECORDS = {"log", "task_fail", "job"}
 
 
 class Unanswered(BaseException):
@@ -111,11 +113,11 @@ class Supervisor:
                 self._warn_once(XCOMS_STAY)
             return
         of_assets = statement.tables & asset_rows.TABLES if self._assets.is_enabled else set()
-        if "dagrun_dataset_event" not in statement.tables:
-            for name in sorted(statement.tables - _KNOWN - of_assets):
-                self._warn_once(f"it used Airflow's table {name}, which is always empty in Grampus")
         wanted = newest_rows_wanted(statement.element)
         with self._remembering_failure():
+            if "dagrun_dataset_event" not in statement.tables:
+                for name in sorted(statement.tables - _KNOWN - of_assets):
+                    self._report_empty(name, statement)
             # Subqueries come first, because the statement itself may be tried while it is loaded.
             for need in needs[1:]:
                 self._load(connection, self._within(need, needs[0]), None)
@@ -128,6 +130,13 @@ class Supervisor:
                 self._warn_once(f"{error}. It saw only the latest ones")
             if of_assets:
                 asset_rows.load(connection, statement, self._assets)
+
+    def _report_empty(self, table: str, statement: Statement) -> None:
+        text = f"it used Airflow's table {table}, which is always empty in Grampus"
+        if table in _RECORDS and not statement.sql.startswith("DELETE"):
+            refuse(f"{text}. Query `dag_run` and `task_instance` instead")
+        else:
+            self._warn_once(text)
 
     def _within(self, subquery: Need, outer: Need) -> Need:
         """For `include_prior_dates`, Airflow looks a run up by its id alone. It means a run of the
