@@ -11,6 +11,7 @@ import io
 import json
 import math
 import pickle
+from collections.abc import Iterable
 from typing import Any
 
 from grampus.domain.run import Encoding
@@ -20,7 +21,8 @@ from grampus.domain.values.trailer import OUTLINE, Trailer, read_trailer, sectio
 from grampus.tasks.failure import TaskFailure, class_names, one_line
 from grampus.tasks.values.pickler import ResultPickler
 
-_TO_JSON = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
+#: It only gets values that are known to be JSON, and so have no cycles.
+_TO_JSON = json.JSONEncoder(ensure_ascii=False, check_circular=False, separators=(",", ":")).encode
 
 #: The field of the metadata of an executed notebook that contains its result.
 NOTEBOOK_FIELD = "grampus"
@@ -30,7 +32,7 @@ DEPTH_LIMIT = 100
 MAX_OUTLINED_BYTES = 64 * 1024 * 1024
 _VIEWS: tuple[type[Any], ...] = (type({}.items()), type({}.keys()), type({}.values()))
 #: The integers that msgspec can decode.
-_INT_RANGE = range(-(2**63), 2**64)
+_MIN_INT, _MAX_INT = -(2**63), 2**64 - 1
 
 
 class ExecutedNotebook:
@@ -165,37 +167,35 @@ def decode_plain(data: bytes) -> Any:
 
 def is_json(value: Any) -> bool:
     """Returns True if decoding the JSON of `value` gives an equal value with the same types."""
-    todo = [(value, 0)]
-    while todo:
-        item, depth = todo.pop()
+    return _are_json((value,), 0)
+
+
+def _are_json(items: Iterable[Any], depth: int) -> bool:
+    """A result can have millions of items, so the common ones cost no call of a function."""
+    for item in items:
         kind = type(item)
         if kind is str:
-            if not _is_text(item):
-                return False
-        elif kind is float:
-            if not math.isfinite(item):
-                return False
+            fits = item.isascii() or _is_text(item)
         elif kind is int:
-            if item not in _INT_RANGE:
-                return False
-        elif kind is dict or kind is list:
-            if depth >= DEPTH_LIMIT:
-                return False
-            if kind is dict:
-                if not all(type(key) is str and _is_text(key) for key in item):
+            fits = _MIN_INT <= item <= _MAX_INT
+        elif kind is float:
+            fits = math.isfinite(item)
+        elif kind is list:
+            fits = depth < DEPTH_LIMIT and _are_json(item, depth + 1)
+        elif kind is dict:
+            for key in item:
+                if type(key) is not str or not (key.isascii() or _is_text(key)):
                     return False
-                todo.extend((part, depth + 1) for part in item.values())
-            else:
-                todo.extend((part, depth + 1) for part in item)
-        elif kind is not bool and item is not None:
+            fits = depth < DEPTH_LIMIT and _are_json(item.values(), depth + 1)
+        else:
+            fits = kind is bool or item is None
+        if not fits:
             return False
     return True
 
 
 def _is_text(text: str) -> bool:
     """Returns True if `text` can be UTF-8: it contains no lone surrogates."""
-    if text.isascii():
-        return True
     try:
         text.encode()
     except UnicodeEncodeError:
