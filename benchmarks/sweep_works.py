@@ -226,7 +226,7 @@ def passed_records(place: Place, count: int) -> Commands:
     return _flow_and_script(place, _RECORDS.format(count=count), "total(make())")
 
 
-@work(500_000, "rows", "a script that saves them as JSON")
+@work(100_000, "rows", "a script that saves them as JSON")
 def sql_rows(place: Place, count: int) -> Commands:
     database, query = place.folder / "orders.db", "SELECT * FROM orders"
     with closing(sqlite3.connect(database)) as connection, connection:
