@@ -45,6 +45,6 @@ def is_name(text: str) -> bool:
     return NAME.match(text) is not None
 
 
-def content_hash(data: bytes) -> str:
+def content_hash(data: bytes | bytearray | memoryview) -> str:
     """Returns the hash that names a blob: SHA-256 in hexadecimal."""
     return hashlib.sha256(data).hexdigest()

@@ -89,7 +89,7 @@ def upload(
             offset = len(data)
 
 
-def download(transport: Transport, path: str) -> bytes:
+def download(transport: Transport, path: str) -> bytes | bytearray:
     """Raises GrampusError."""
     if isinstance(transport, AttemptClient):
         return transport.request("GET", path).content
@@ -101,6 +101,6 @@ def download(transport: Transport, path: str) -> bytes:
                 del data[int(response.headers.get("Grampus-Offset", 0)) :]
                 for piece in response.iter_bytes():
                     data += piece
-            return bytes(data)
+            return data
         except (ServerUnreachable, ExchangeFailed) as error:
             gap.wait(len(data), ServerUnreachable(f"the download was interrupted: {error}"))

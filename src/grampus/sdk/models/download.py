@@ -18,7 +18,7 @@ from grampus.sdk.http.documents import API
 from grampus.sdk.models.transfer import FILES, OnProgress, TransferProgress
 
 
-def read_parts(transport: Transport, hashes: Iterable[str]) -> Iterator[bytes]:
+def read_parts(transport: Transport, hashes: Iterable[str]) -> Iterator[bytes | bytearray]:
     """Yields the parts of a file. Raises Refused if one has arrived damaged."""
     for part in hashes:
         data = download(transport, f"{API}{FILES}/{part}")

@@ -489,7 +489,7 @@ class Models:
 
     def read_parts(self, hashes: Iterable[str]) -> Iterator[bytes]:
         """Yields the parts of a file. Raises Refused if one has arrived damaged."""
-        return read_parts(self._transport, hashes)
+        return map(bytes, read_parts(self._transport, hashes))
 
     def close(self) -> None:
         """Closes the connections of `predict`."""

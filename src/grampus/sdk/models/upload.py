@@ -7,7 +7,7 @@ hardly changed, or that a task adds again, takes a moment.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import BinaryIO
+from io import BufferedReader
 
 from msgspec import Struct
 
@@ -78,16 +78,17 @@ def upload_parts(
         on_sent(0)
 
 
-def _parts(file: SourceFile) -> Iterator[tuple[int, bytes]]:
-    """Yields offset and bytes of each part."""
+def _parts(file: SourceFile) -> Iterator[tuple[int, bytes | memoryview]]:
+    """Yields offset and bytes of each part. The next part overwrites them, because new memory
+    takes longer to fill than to hash."""
     if isinstance(file.source, bytes):
         yield 0, file.source
         return
-    offset = 0
+    offset, buffer = 0, memoryview(bytearray(min(file.size + 1, PART_BYTES)))
     with _open(file) as source:
-        while data := source.read(PART_BYTES):
-            yield offset, data
-            offset += len(data)
+        while size := source.readinto(buffer):
+            yield offset, buffer[:size]
+            offset += size
     if offset != file.size:
         raise _changed(file)
 
@@ -100,7 +101,7 @@ def _read(part: Part) -> bytes:
         return source.read(part.size)
 
 
-def _open(file: SourceFile) -> BinaryIO:
+def _open(file: SourceFile) -> BufferedReader:
     assert not isinstance(file.source, bytes)
     try:
         return file.source.open("rb")

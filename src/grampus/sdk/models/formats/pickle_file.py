@@ -92,10 +92,9 @@ def read_pickle_facts(path: Path) -> PickleFacts:
             else:
                 modules.add(module.partition(b".")[0].decode())
                 seen.add(module)
-        seen |= {
-            each for each in (_COLUMNS, _XGBOOST_CATEGORY, _XGBOOST_CATEGORIES) if each in data
-        }
-        if _BOOSTER_COLUMNS.search(data):
+        seen |= {each for each in (_XGBOOST_CATEGORY, _XGBOOST_CATEGORIES) if each in data}
+        # Most blocks are arrays, and a pattern is much slower to search for than a word.
+        if b"feature_names" in data and (_COLUMNS in data or _BOOSTER_COLUMNS.search(data)):
             seen.add(_COLUMNS)
         rest = data[-_OVERLAP_BYTES:]
     if _COLUMNS in seen:
@@ -122,6 +121,8 @@ def _imports(data: bytes) -> Iterator[tuple[bytes, bytes]]:
 
 
 def _find_version(data: bytes) -> bytes:
+    if b"_sklearn_version" not in data:
+        return b""
     for match in _VERSION.finditer(data):
         size = (match[1] or match[2])[0]
         text = data[match.end() : match.end() + size]
