@@ -80,7 +80,9 @@ def _referents(value: Any) -> Iterable[object]:
     if issubclass(kind, type):
         return [*vars(value).values(), *value.__bases__] if _is_own(value.__module__) else ()
     if _is_own(kind.__module__):
-        return kind, getattr(value, "__dict__", None)
+        with suppress(AttributeError):  # `getattr` would run its `__getattr__`.
+            return kind, object.__getattribute__(value, "__dict__")
+        return (kind,)
     return (inspect.getattr_static(value, "__wrapped__", None),)
 
 
