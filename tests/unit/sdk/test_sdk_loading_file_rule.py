@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import io
+import sqlite3
 import zipfile
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -81,10 +83,58 @@ def test_apply_refuses_to_leave_out_files_that_the_code_names(tmp_path: Path) ->
         load(tmp_path / "w.yaml")
 
 
-def test_a_log_that_nothing_has_written_to_is_not_missed(tmp_path: Path) -> None:
-    flow = "workflow: w\ntasks: {a: {python: 'jobs:run'}}"
-    write_files(tmp_path, {"w.yaml": flow, "jobs.py": "def run(): open('a.log')", "a.log": ""})
-    assert load(tmp_path / "w.yaml")
-    write_files(tmp_path, {"a.log": "GET /"})
-    with pytest.raises(InvalidInput, match=r"the code names a\.log"):
-        load(tmp_path / "w.yaml")
+OPENING = """
+import logging, os, sqlite3
+from grampus import task, workflow
+{code}
+@task
+def load(): pass
+@workflow
+def w(): load()
+"""
+CONNECT = "db = sqlite3.connect('out.db'); db.execute('CREATE TABLE IF NOT EXISTS t (n)')"
+
+
+def write_opening(folder: Path, code: str, command: str, exclude: str = "") -> Path:
+    files = {"w.py": OPENING.format(code=code), ".gitignore": "out*", ".grampusignore": exclude}
+    if command == "deploy":
+        files["grampus.yaml"] = "project: p\nformat: 3\nworkflows: [w.py]"
+    write_files(folder, files)
+    return folder / "w.py"
+
+
+@pytest.mark.parametrize("command", ["deploy", "file"])
+@pytest.mark.parametrize(
+    "code",
+    [
+        "with open('out.txt', 'a') as log: log.write('started')",
+        "logging.FileHandler('out.log').close()",
+        "os.makedirs('out', exist_ok=True); logging.FileHandler('out/a.log').close()",
+        "sqlite3.connect('out.db').close()",
+        f"{CONNECT}; db.close()",
+    ],
+)
+def test_what_the_import_creates_is_not_missed(tmp_path, monkeypatch, command, code) -> None:
+    monkeypatch.chdir(tmp_path)
+    for _ in range(2):  # The second import finds the file of the first.
+        (loaded,) = load(write_opening(tmp_path, code, command))
+        assert not [name for name in files_of(loaded.bundle) if name.startswith("out")]
+
+
+@pytest.mark.parametrize("command", ["deploy", "file"])
+def test_a_log_does_not_excuse_the_rest_of_its_folder(tmp_path, monkeypatch, command) -> None:
+    monkeypatch.chdir(tmp_path)
+    write_files(tmp_path, {"out/a.csv": "1"})
+    code = "logging.FileHandler(os.path.join('out', 'a.log')).close()"
+    with pytest.raises(InvalidInput, match="the code names out, which"):
+        load(write_opening(tmp_path, code, command))
+
+
+@pytest.mark.parametrize("command", ["deploy", "file"])
+def test_a_database_with_rows_has_to_be_included_or_excluded(tmp_path, monkeypatch, command):
+    monkeypatch.chdir(tmp_path)
+    with closing(sqlite3.connect("out.db")) as database:
+        database.executescript("CREATE TABLE a (n); CREATE TABLE t (n); INSERT INTO t VALUES (1)")
+    with pytest.raises(InvalidInput, match=r"out\.db, which isn't sent .*`include`.*`exclude`"):
+        load(write_opening(tmp_path, f"{CONNECT}; db.close()", command))
+    assert load(write_opening(tmp_path, f"{CONNECT}; db.close()", command, exclude="out.db"))

@@ -80,8 +80,10 @@ class _Declaration(Struct, frozen=True):
     stored: str | None = None
     #: See `Loaded`.
     written: dict[str, str] = {}
-    #: In a project: its files that importing the declaration has read.
+    #: The files of its project or folder that importing the declaration has read.
     reads: tuple[Path, ...] = ()
+    #: The files that the import has created or written to, as it will on workers.
+    made: tuple[Path, ...] = ()
     #: See `Loaded`.
     declared_in: dict[str, Path] = {}
 
@@ -149,6 +151,7 @@ def load_file(path: Path, project: Project | None) -> tuple[list[Loaded], list[P
             problems += wrong
             continue
         needed = SourceFiles(path.parent, location, read.task_places)
+        needed.made.update(read.made)
         if path.suffix == ".py" and not location.package:
             needed.add_source(path)
         add_named_files(needed, read.workflow, read.include)
@@ -176,6 +179,7 @@ def _with_whole_project(
         files = files.intersection(whole.files_to_install(read.workflow))
     needed = WholeFiles(whole, files, location, read.task_places)
     needed.files[path] = None
+    needed.made.update(read.made)
     needed.expect_datasets(read.workflow)
     needed.defined_names = project.defined_names
     if is_service and not read.include:
@@ -398,7 +402,8 @@ def _read_python(
     first = location.root if project else path.parent
     # What a project declares must not depend on where its command is run.
     at_root = working_in(project.root) if project else contextlib.nullcontext()
-    watching = recording_reads(project.root) if project else contextlib.nullcontext(())
+    made: list[Path] = []
+    watching = recording_reads(project.root if project else path.parent, made)
     with importing(first, location, project.module_roots if project else ()), at_root:
         before = set(sys.path)
         effects = ImportEffects(location.name, path, project.module_roots if project else (), seen)
@@ -418,6 +423,7 @@ def _read_python(
             workflow=with_workflow_module(each.workflow, location.name),
             roots=roots,
             reads=tuple(reads),
+            made=tuple(made),
             declared_in=declaring_files(each.functions.values(), declared),
         )
         for _, each in traced

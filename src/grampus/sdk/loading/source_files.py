@@ -61,6 +61,8 @@ class SourceFiles:
         self.folder = folder
         self._resolved = folder.resolve()
         self.files: dict[Path, None] = {}
+        #: Files that importing the code creates, so that workers need no copy.
+        self.made: set[Path] = set()
         #: Files of modules from other folders, each with the folder from which it is imported.
         self.packages: dict[tuple[Path, Path], None] = {}
         self._location = location
@@ -110,7 +112,7 @@ class SourceFiles:
         }
         known = {each for path in sent for each in (path, *path.parents)}
         rule = FileRule(Path(os.path.abspath(self.folder)))
-        unsent = UnsentPaths(rule, workflow, lambda x: x in known or rule.is_private(x))
+        unsent = UnsentPaths(rule, workflow, lambda x: x in known or rule.is_private(x), self.made)
         modules = [path for path in self.files if path.suffix == ".py"]
         if not any(isinstance(task.action, Python) for task in workflow.tasks):
             # The declaration and its imports only run here.

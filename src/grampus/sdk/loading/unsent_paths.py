@@ -10,7 +10,7 @@ import ast
 import glob
 import os
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from functools import lru_cache
 from itertools import islice
 from operator import itemgetter
@@ -38,9 +38,15 @@ _MAX_MATCHES, _MAX_LENGTH = 100, 500
 
 class UnsentPaths:
     def __init__(
-        self, rule: FileRule, workflow: Workflow, is_known: Callable[[Path], bool]
+        self,
+        rule: FileRule,
+        workflow: Workflow,
+        is_known: Callable[[Path], bool],
+        made: Container[Path] = (),
     ) -> None:
-        """`is_known` says whether a path is sent, or is excluded on purpose."""
+        """`is_known` says whether a path is sent, or is excluded on purpose. `made` has the files
+        that importing the code creates."""
+        self._made = made
         self._rule, self._folder, self._is_known = rule, rule.root, is_known
         uses = ((task, use) for task in workflow.tasks for use in uses_of(task))
         self._datasets = {self._folder / bundle_path(task, use.folder) for task, use in uses}
@@ -73,10 +79,11 @@ class UnsentPaths:
             return False
         if any(map(path.is_relative_to, self._datasets)) or is_local_dataset(path):
             return False
-        if path.suffix == ".log" and not path.stat().st_size:
-            return False  # Importing the workflow's file creates it, if that configures `logging`.
+        if path.is_file() and path in self._made:
+            return False
         if path.is_dir():
-            if not any(files for _, _, files in os.walk(path)):
+            inside = (Path(folder, x) for folder, _, files in os.walk(path) for x in files)
+            if all(each in self._made for each in inside):
                 return False
             if any(each.startswith(f"{name}/") for each in self._outputs):
                 return False

@@ -6,6 +6,7 @@ import glob
 import os
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from functools import cache, cached_property
 from pathlib import Path
 
@@ -213,6 +214,12 @@ def _folders_of(files: frozenset[Path]) -> set[Path]:
     return parents.union(*(folder.parents for folder in parents))
 
 
+def _is_database(path: Path) -> bool:
+    with suppress(OSError), path.open("rb") as file:
+        return file.read(16) == b"SQLite format 3\0"
+    return False
+
+
 def _amount(files: int, size: int) -> str:
     return f"{files:,} {'file' if files == 1 else 'files'}, {size / 1024**2:.0f} MiB"
 
@@ -303,7 +310,7 @@ class WholeFiles(SourceFiles):
             return not (self._project.rule.is_ignored(path) or is_hidden(name))
 
         sent = [x for x in modules if x.suffix == ".py" and self.can_send(str(x))]
-        unsent = UnsentPaths(self._project.rule, workflow, is_known)
+        unsent = UnsentPaths(self._project.rule, workflow, is_known, self.made)
         self._refuse(unsent, named, sent, "`exclude`")
 
     def check_import(self, workflow: Workflow, reads: Sequence[Path]) -> None:
@@ -313,11 +320,12 @@ class WholeFiles(SourceFiles):
         for name in unsent_files(self.folder, reads, self.sent()):
             text = f"importing this file reads {name}, which isn't sent to workers"
             is_barred = self._project.is_barred(self.folder / name)
-            if is_hidden(name) and is_barred:
-                continue  # Hidden files are usually optional, and the user has said so.
+            is_optional = is_hidden(name) or _is_database(self.folder / name)
+            if is_optional and is_barred:
+                continue  # Code can often do without such a file, and the user has said so.
             if name.startswith(".git/") or not is_imported_again:
                 self.add_note("", f"{text}: if tasks need it, add it to `include`")
-            elif is_hidden(name):
+            elif is_optional:
                 text = describe_unsent(name, "`exclude`")
                 self.add_problem("", f"importing this file reads {text}")
             elif is_barred:
