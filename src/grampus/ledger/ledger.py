@@ -35,6 +35,7 @@ from grampus.ledger.header import APPLIED, check_wal
 from grampus.ledger.keys.commands import is_small_key_command
 from grampus.ledger.keys.keyspace import Keyspace, forget_history
 from grampus.ledger.migrations.scripts import migrate_schema
+from grampus.ledger.run_warnings.commands import is_process_record
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import SubmitRun, is_attempt_command, is_submit_command
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -385,7 +386,7 @@ class Ledger:
                 budget -= SMALL_CHANGES_PER_COMMAND * (1 + tasks)
             elif is_attempt_command(data) or is_few_calls(data):
                 budget -= SMALL_CHANGES_PER_COMMAND
-            elif is_small_key_command(data):
+            elif is_small_key_command(data) or is_process_record(data):
                 budget -= 1
             else:
                 return False

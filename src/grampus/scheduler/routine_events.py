@@ -8,15 +8,19 @@ from grampus.ledger.runs.events import (
     AttemptFinished,
     AttemptRunning,
     AttemptStarted,
+    CallsChanged,
     TaskFinished,
     TaskReady,
 )
 
-_ROUTINE = frozenset({TaskReady, AttemptStarted, AttemptRunning, AttemptFinished, TaskFinished})
+_ROUTINE = frozenset(
+    {TaskReady, AttemptStarted, AttemptRunning, AttemptFinished, TaskFinished, CallsChanged}
+)
 
 
 def without_routine(events: Iterable[object]) -> list[object]:
-    """Leaves out that a task became ready, ran or ended. A sensor that becomes ready stays in."""
+    """Leaves out that a task or call became ready, ran or ended. A sensor that becomes ready stays
+    in."""
     return [
         event
         for event in events

@@ -315,6 +315,8 @@ class StateLoader:
         """Returns the element that is opened when the element `index` ends, or none. In a later
         round, the next element may have succeeded already, so the result is empty."""
         task = task_index(index)
+        if graph.is_dynamic:
+            return ()  # Only a call opens an element.
         if task in graph.group_upstream:
             return ()  # Its elements open as WAITING.
         found = self._db.one(

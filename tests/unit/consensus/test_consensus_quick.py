@@ -136,6 +136,15 @@ def test_what_came_in_one_turn_of_the_loop_is_one_entry(tmp_path: Path) -> None:
     play(tmp_path, scenario, LogLimits(inline_sync=QUICK, entry_commands=64, checkpoint_idle=60))
 
 
+def test_a_chain_of_steps_in_a_shared_process_is_no_load(tmp_path: Path) -> None:
+    async def scenario(solo: SingleNodeReplica, machine: Register) -> None:
+        for _ in range(50):
+            await solo.propose([b"process", b"report", b"start"])
+        assert solo._writer._may_collect_on_loop()
+
+    play(tmp_path, scenario, LogLimits(inline_sync=QUICK, checkpoint_idle=60))
+
+
 def test_under_a_load_the_thread_writes_so_that_the_loop_goes_on(tmp_path: Path) -> None:
     def written_here(solo: SingleNodeReplica) -> bool:
         return not solo._writer._at_thread

@@ -4,10 +4,12 @@ workflows.
 
 from __future__ import annotations
 
+from grampus.domain.process_use import ProcessUse
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.ledger import MAX_LIGHT_COMMANDS, Ledger
+from grampus.ledger.run_warnings.commands import RecordProcess
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
     CancelRun,
@@ -46,6 +48,7 @@ def test_starts_and_reports_are_light_and_everything_else_is_not() -> None:
     ledger = ledger_with(1)
     assert light(ledger, START, REPORT)
     assert light(ledger, ReportAttempt2(1, 1, 1, AttemptState.FAILED, 1, 1, "", (), None, 0, 0))
+    assert light(ledger, RecordProcess(1, 1, 1, ProcessUse()), REPORT, START)
     assert not light(ledger, START, CancelRun(1, "r1", "me"))
     assert not light(ledger, *[REPORT] * (MAX_LIGHT_COMMANDS + 1))
 

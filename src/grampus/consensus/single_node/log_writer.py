@@ -55,7 +55,8 @@ LOOP_CHECK_INTERVAL_S = 1.0
 MAX_INLINE_BYTES, MAX_INLINE_COMMANDS = 64 * 1024, 4
 #: Average number of commands per entry from which on the thread writes all batches, because a busy
 #: event loop must not wait for the disk. The newest entry has the weight 1/16 in the average.
-MAX_AVERAGE_COMMANDS, AVERAGE_OVER = 2.0, 16
+#: A single chain has three: the record of a process, a report, and the next start.
+MAX_AVERAGE_COMMANDS, AVERAGE_OVER = 3.5, 16
 
 
 class LogWriterCallbacks(Protocol):

@@ -40,6 +40,11 @@ class RecordProcess(
     process: ProcessUse
 
 
+def is_process_record(data: bytes) -> bool:
+    """Returns True if the encoded command is a `RecordProcess`. Reads only its tag."""
+    return data.startswith(b"\xaerecord-process", 1)
+
+
 class RecordTransfers(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-transfers"
 ):
