@@ -77,6 +77,19 @@ def test_time_spent_waiting_for_a_slot_does_not_count_as_duration() -> None:
     assert len(placed([made], 99, now=1_000 + 5 * 92)) == 2 * MAX_AHEAD_PER_SLOT
 
 
+def test_slow_commits_do_not_count_as_duration_but_long_preparations_do() -> None:
+    def ahead(until_committed: int, measured: int) -> int:
+        made = place()
+        for n in range(80):
+            made.on_attempt_started(n, 0)
+            made.on_attempt_finished(n, until_committed, measured)
+        return made.slots_ahead(1_000) // made.slots
+
+    assert ahead(MAX_SHORT_AGE_MS - 1, 8) == MAX_AHEAD_PER_SLOT
+    assert ahead(MAX_SHORT_AGE_MS - 1, SHORT_ATTEMPT_MS) == 0
+    assert ahead(MAX_SHORT_AGE_MS, 8) == 0
+
+
 def test_the_ledger_accepts_as_many_attempts_ahead_as_are_placed() -> None:
     assert 1 + MAX_AHEAD_PER_SLOT <= SLOT_OVERCOMMIT
     assert 1 + ELEMENTS_AHEAD_PER_SLOT <= SLOT_OVERCOMMIT

@@ -515,7 +515,7 @@ class Scheduler:
             if attempt.needs is not None or attempt.endpoint is not None:
                 self.booked.on_finished(worker, attempt, event.at)
             worker.release(attempt)
-            worker.on_attempt_finished(n, event.at)
+            worker.on_attempt_finished(n, event.at, event.took)
             if not self._is_ended(attempt):
                 self.avoidance.on_finished(worker, attempt, event, self._uptime)
         attempts = self.live_by_run[attempt.run]

@@ -97,13 +97,18 @@ class WorkerCapacity:
     def on_attempt_started(self, n: int, at: int) -> None:
         self._started_at[n] = at
 
-    def on_attempt_finished(self, n: int, at: int) -> None:
+    def on_attempt_finished(self, n: int, at: int, measured: int | None = None) -> None:
+        """`measured` is its duration in ms according to the worker."""
         live = len(self._started_at)
         born = self._started_at.pop(n, None)
         if born is not None:
             # Part of this time it waited for a slot, so the time is scaled by the share of attempts
             # that had one.
             took = max(at - born, 0) * self.slots // max(self.slots, live)
+            # This includes messages and commits, which assigning ahead is meant to hide. If it is
+            # long, the worker had more to do than it has measured, such as fetching inputs.
+            if measured is not None and took < MAX_SHORT_AGE_MS:
+                took = min(took, measured)
             self._average_ms += (min(took, 10 * SHORT_ATTEMPT_MS) - self._average_ms) // 8
         self.on_freed(self)
 
