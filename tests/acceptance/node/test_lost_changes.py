@@ -34,10 +34,10 @@ def client(ground):
 
 @pytest.fixture
 def run(ground, client, tmp_path, dynamic):
-    def run(body=None, state="SUCCEEDED"):
+    def run(body=None, state="SUCCEEDED", top=""):
         name = f"flow_{int(dynamic)}"
         if body:
-            write_project(tmp_path, declare(name, body, dynamic))
+            write_project(tmp_path, top + declare(name, body, dynamic))
             deployed = ground.cli("deploy", str(tmp_path))
             assert deployed.returncode == 0, deployed.stderr
         ended = client.wait(client.start(name), timeout=120)
@@ -96,3 +96,42 @@ def test_a_task_fails_if_a_later_one_would_get_the_published_copy_of_its_file(ru
     assert not run(body).warnings
     ended = run(f"shell('echo 2 > stale.csv')\n{body}", "FAILED")
     assert "changed its copy of stale.csv, but later tasks get" in ended.reason
+
+
+SEEKING = """
+import glob, tempfile
+TEMPORARY = tempfile.mkdtemp()
+@task
+def found(earlier): return glob.glob("out/*.csv")
+@task
+def stash(): Path(TEMPORARY, "a").touch()
+@task
+def stashed(earlier): return os.listdir(TEMPORARY)
+"""
+
+
+@pytest.mark.rotates("dynamic")
+@both_kinds
+def test_a_task_fails_if_a_later_one_would_list_its_files_in_vain(run):
+    assert not run("found(write('plot.png'))", top=SEEKING).warnings
+    reason = run("found(write('a.csv'))", "FAILED", SEEKING).reason
+    assert "it wrote out/a.csv, but `found` looks for it" in reason
+    assert "it wrote a, but `stashed` looks" in run("stashed(stash())", "FAILED", SEEKING).reason
+
+
+DRAWING = """
+import numpy as np
+np.random.seed(0)
+library = {"shuffle": np.random.permutation}["shuffle"]
+@task(reuse=False)
+def first(): return library(9).tolist()
+@task(reuse=False)
+def second(is_drawing): return is_drawing and library(9).tolist()
+"""
+
+
+@pytest.mark.parametrize("dynamic", [False])
+def test_only_one_task_of_a_run_may_draw_from_the_seed_of_the_import(run):
+    assert not run("first(); second(False)", top=DRAWING).warnings
+    assert not run().warnings
+    assert "same random numbers" in run("first(); second(True)", "FAILED", DRAWING).reason

@@ -27,6 +27,9 @@ SYSTEM = "system/"
 WARNING_FIELD = "warning"
 #: A line with text in this field says that data is lost, which fails a guarded attempt at its end.
 LOSS_FIELD = "lost_data"
+#: A line with this field has the state of a generator from which the task has drawn, and the loss
+#: if another task of the run has done the same.
+DRAWN_FIELD = "drawn_from"
 #: A line with this field takes back the warning with the same text.
 WITHDRAWN_FIELD = "withdrawn_warning"
 #: A line with this field lists paths in the result, each as returned and as an absolute path.
@@ -69,6 +72,7 @@ class StreamReader:
         self.tags: dict[str, Any] = {}
         self.warnings: dict[str, None] = {}
         self.losses: dict[str, None] = {}
+        self.drawn: dict[str, str] = {}
         self.returned_paths: dict[str, str] = {}
         self.stored_paths: dict[str, int] = {}
         #: `tick_start` if the task has read that, otherwise `tick` or "".
@@ -117,6 +121,8 @@ class StreamReader:
             getattr(self, name).update(given)
         elif name == RETURNED_FIELD and isinstance(given, dict):
             self.returned_paths = {key: str(path) for key, path in given.items()}
+        elif name == DRAWN_FIELD and isinstance(given, dict):
+            self.drawn = {state[:100]: str(text) for state, text in list(given.items())[:1]}
         elif name == STORED_FIELD and isinstance(given, dict):
             if len(self.stored_paths) < _MAX_STORED:
                 self.stored_paths |= {x: at for x, at in given.items() if isinstance(at, int)}

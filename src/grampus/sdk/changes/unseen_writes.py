@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 from grampus.domain.values.later_use import CONTEXT, ENTRIES, GLOBAL, LaterUse
 from grampus.sdk.changes.footprint import Footprint
+from grampus.sdk.changes.sought_files import sought_by
 from grampus.sdk.changes.source import known_steps
 from grampus.tasks.changes.objects import is_memoized, is_plain_data
 
@@ -29,12 +30,13 @@ class UnseenWrites:
         calls = {call.name for call in footprint.library_calls}
         self._sets_context = not calls.isdisjoint(_SETS_CONTEXT)
         self._uses_context = "decimal.Decimal" in calls and not self._sets_context
-        self.may_write = self._sets_context or any(not each.steps for each in self._reads)
+        self.sought = list(sought_by(name, footprint))
 
     def uses_by(self, later: UnseenWrites) -> Iterator[LaterUse]:
         """Yields what this task has to check because of a later one."""
-        if later is self or not self.may_write:
+        if later is self:
             return
+        yield from later.sought
         for held in self._reads:
             for read in () if held.steps else later._reads:
                 if held.value is not read.value:
@@ -43,7 +45,9 @@ class UnseenWrites:
                 what = f"the cached result of `{held.name}()`" if is_cached else f"`{held.name}`"
                 text = self._describe(what, later, "Change a copy, and pass that on")
                 path = GLOBAL, str(held.namespace.get("__name__")), held.name, ENTRIES
-                yield LaterUse(path, () if is_cached else known_steps(read.steps), text, False)
+                # Only code that has all of a value can fill it as its cache.
+                is_certain = all(each.steps for each in later._reads if each.value is held.value)
+                yield LaterUse(path, () if is_cached else known_steps(read.steps), text, is_certain)
         if self._sets_context and later._uses_context:
             cure = "Set it at the top of the module, or use `localcontext()`"
             text = self._describe("the `decimal` context", later, cure)

@@ -1,7 +1,7 @@
 """Finds out whether a call has overwritten a part of a value that another task uses too.
 
 The call's source doesn't show a write, because the value comes from a function, or goes to one.
-So only what was there before counts: a new entry may as well be that of a cache.
+A new entry may as well be that of a cache, so it only counts if the use is certain and names it.
 """
 
 from __future__ import annotations
@@ -57,7 +57,8 @@ class WatchedEntries:
         with best_effort:
             for value, before in self._before:
                 now = _entries_of(follow(value, self.use.part))
-                if any(now.get(path, old) != old for path, old in before.items()):
+                is_added = self.use.is_certain and () in now and () not in before
+                if is_added or any(now.get(path, old) != old for path, old in before.items()):
                     return self.use.user
         return ""
 

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import importlib
 import os
+import pickle
+import zlib
 from collections.abc import Mapping
 from typing import Any
 
+from grampus.domain.tracking.metric_lines import DRAWN_FIELD
 from grampus.domain.values.later_use import CONTEXT, REPEATS, LaterUse
 from grampus.tasks.changes.fingerprint import Fingerprint
 from grampus.tasks.changes.objects import (
@@ -17,29 +20,33 @@ from grampus.tasks.changes.objects import (
     is_printed,
     is_record,
 )
+from grampus.tasks.reports.run_warnings import append_line
 from grampus.tasks.signatures.annotations import unwrapped
-
-#: The latest run in this process, with each state of a generator from which one of its tasks drew.
-_drawn: dict[str, set[str]] = {}
 
 
 class WatchedGlobal:
-    def __init__(self, use: LaterUse, function: object) -> None:
-        self.use = use
+    def __init__(self, use: LaterUse, function: object, has_worker: bool) -> None:
+        self.use, self._has_worker = use, has_worker
         self._namespace: Mapping[str, Any] = {}
         with best_effort:
             self._namespace = namespace_of(str(use.path[1]), function)
         #: Holding the value keeps another object from getting its `id`.
         self._value = self._read()
         self._before = self._state_of(self._value)
+        #: Unlike a fingerprint, this is the same in every process.
+        self._start = ""
+        if use.path[-1] == REPEATS and self._value is not MISSING:
+            self._start = str(zlib.crc32(pickle.dumps(self._value.get_state(legacy=False))))
 
     def describe_change(self, result: object) -> str:
         """Returns what is lost, or "" if nothing is."""
         if self._state_of(self._read()) == self._before:
             return ""
-        if self.use.path[-1] == REPEATS and _is_first_draw(repr(self._before)):
-            return ""
-        return self.use.user
+        if self.use.path[-1] != REPEATS:
+            return self.use.user
+        if self._has_worker and (stream := os.environ.get("GRAMPUS_METRICS")):
+            append_line(stream, {DRAWN_FIELD: {self._start: self.use.user}})
+        return ""
 
     def _read(self) -> Any:
         value = self._namespace.get(str(self.use.path[2]), MISSING)
@@ -57,17 +64,6 @@ class WatchedGlobal:
             value = {name: x for name, x in vars(value).items() if name in names or not names}
         found = Fingerprint(value, names=names)
         return identity, found.checksum, found.generators
-
-
-def _is_first_draw(state: str) -> bool:
-    """Two tasks that draw from the same state certainly get the same numbers."""
-    run = os.environ.get("GRAMPUS_RUN", "")
-    if run not in _drawn:
-        _drawn.clear()
-    earlier = _drawn.setdefault(run, set())
-    is_first = not run or state not in earlier
-    earlier.add(state)
-    return is_first
 
 
 def namespace_of(module: str, function: Any) -> Mapping[str, Any]:

@@ -48,7 +48,7 @@ class Host:
         self._outputs: dict[str, Any] | None = None
 
     def checks(self) -> Checks:
-        return Checks(self.spec.later_uses, warn, WATCHED in os.environ, is_guarded())
+        return Checks(self.spec.later_uses, warn, WATCHED in os.environ, is_guarded(), self.spec)
 
     def warn(self, text: str) -> None:
         """Adds a warning to the run."""

@@ -17,6 +17,7 @@ from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.summary import find_omissions
 from grampus.domain.values.hash_lists import unpack_hashes
+from grampus.domain.values.later_use import DIFFERS
 from grampus.errors import GrampusError, NoQuorum, NotFound, ServerUnreachable
 from grampus.system.disk_space import ROOM_TIMEOUT_S
 from grampus.worker.core.inputs import ResultRead, UploadFailed
@@ -45,6 +46,7 @@ _UPLOAD_LOST = (
     "its output wasn't saved, because the servers that got a part of it have left the cluster"
     " during the upload. Run the task again"
 )
+_MAX_DRAWN = 10_000
 
 
 class OutputReader:
@@ -68,6 +70,8 @@ class OutputReader:
         self._stuck: dict[tuple[int, str], tuple[float, str]] = {}
         self._tracking, self._around = tracking, around
         self._datasets = datasets
+        #: By run and state of a generator: the task that has drawn from it.
+        self._drawn: dict[tuple[str, str], str] = {}
         self._results = results
         self._masked = masked
         self._transfer = transfer
@@ -203,6 +207,17 @@ class OutputReader:
             return read.as_failure(again.error, again.exception)
         return replace(read, output=again.output, columns=again.columns)
 
+    def _repeated_draws(self, staged: StagedAttempt, stream: StreamReader) -> list[str]:
+        """Two tasks that draw from the same state get the same numbers."""
+        if len(self._drawn) > _MAX_DRAWN:
+            del self._drawn[next(iter(self._drawn))]
+        return [
+            DIFFERS + text
+            for state, text in stream.drawn.items()
+            if (own := staged.invocation)
+            and self._drawn.setdefault((own.run, state), own.task) != own.task
+        ]
+
     async def _read_all(self, staged: StagedAttempt, ended: Ended) -> ResultRead:
         read = await self._upload_result(staged, ended, await self._read_patiently(staged, ended))
         stream, warnings = StreamReader(), _cut_streams(staged, ended)
@@ -215,6 +230,7 @@ class OutputReader:
             read = replace(read, summary=summary if summary.metrics or summary.params else None)
             read = replace(read, read_tick=stream.read_tick)
         losses, record = [*staged.losses, *stream.losses], staged.folder_record
+        losses += self._repeated_draws(staged, stream) if ended.exit == 0 else ()
         if staged.masks is not None:
             warnings = [staged.masks.mask_text(text) for text in warnings]
             losses = [staged.masks.mask_text(text) for text in losses]
