@@ -40,7 +40,8 @@ def sought_by(name: str, footprint: Footprint) -> Iterator[LaterUse]:
         # A global's value may differ on a worker, so the attempt looks it up.
         start = names[0] if names and isinstance(names[0], Variable) else None
         rest = names[1:] if start else names
-        if all(isinstance(each, str) and ":" not in each for each in rest):  # URLs have passwords.
+        # A URL is no file, and may have a password.
+        if names and all(isinstance(each, str) and ":" not in each for each in rest):
             kind = DATABASE if called in _DATABASES else LISTING
             path = GLOBAL, *_name_of(start), "/".join(map(str, filter(None, rest))), kind
             yield LaterUse(path, start.steps if start else (), name, False)
