@@ -138,3 +138,18 @@ def test_a_database_with_rows_has_to_be_included_or_excluded(tmp_path, monkeypat
     with pytest.raises(InvalidInput, match=r"out\.db, which isn't sent .*`include`.*`exclude`"):
         load(write_opening(tmp_path, f"{CONNECT}; db.close()", command))
     assert load(write_opening(tmp_path, f"{CONNECT}; db.close()", command, exclude="out.db"))
+
+
+@pytest.mark.parametrize("command", ["deploy", "file"])
+@pytest.mark.parametrize("named", ["data", "data/raw"])
+@pytest.mark.parametrize("others", [[], [".gitkeep"]])
+def test_a_folder_with_only_ignored_files_is_missed(tmp_path, command, named, others) -> None:
+    write_files(tmp_path, {f"data/raw/{name}": "" for name in ("out.csv", *others)})
+    source = write_opening(tmp_path, f"FOLDER = {named!r}", command)
+    commit_all(tmp_path)
+    with pytest.raises(InvalidInput, match=f"the code names {named}, which"):
+        load(source)
+    if command == "deploy":
+        assert load(write_opening(tmp_path, f"FOLDER = {named!r}", command, exclude="out.csv"))
+        write_files(tmp_path, {"data/raw/sent.csv": ""})
+        assert load(write_opening(tmp_path, f"FOLDER = {named!r}", command))

@@ -1,7 +1,8 @@
 """Finds the paths that a workflow names, and that exist here although workers don't get them.
 
 A task would read such a path as nothing. A plain word such as `data` counts only in Python code,
-which builds paths from such words, and only if git ignores a folder of that name.
+which builds paths from such words, and only if git ignores a folder of that name, or all the files
+in it.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from grampus.errors import UsageError
 from grampus.sdk.checkout.file_rule import USE_SECRETS, FileRule, patterns
 from grampus.sdk.checkout.local_output import is_local_dataset
 from grampus.sdk.declared_workflows import declared_in
+from grampus.sdk.loading.bundle import list_files
 from grampus.sdk.loading.packages import syntax_tree
 from grampus.sdk.tracing.frozen_values.outline import lines_of, outline_of
 
@@ -69,13 +71,21 @@ class UnsentPaths:
         """Like `find`, for a string in a Python file."""
         if _WORD.fullmatch(text) and os.path.isdir(f"{base}/{text}"):
             folder = Path(os.path.abspath(base / text))
-            if self._rule.is_ignored(folder) and not self._rule.is_generated(folder):
+            is_ignored = self._rule.is_ignored(folder) or self._arrives_empty(folder)
+            if is_ignored and not self._rule.is_generated(folder):
                 text += "/"
         return self.find(text, base)
 
+    def _arrives_empty(self, folder: Path) -> bool:
+        """Returns True if git ignores all its files, apart from hidden ones such as `.gitkeep`."""
+        files = list(islice(list_files(folder), _MAX_MATCHES))
+        return bool(files) and all(self._rule.is_ignored(x) and self._is_missed(x) for x in files)
+
     def _is_missed(self, path: Path) -> bool:
         name = path.relative_to(self._folder).as_posix()
-        if name.partition("/")[0] == ".git" or self._is_known(path):
+        if name.partition("/")[0] == ".git":
+            return False
+        if self._is_known(path) and not self._arrives_empty(path):
             return False
         if any(map(path.is_relative_to, self._datasets)) or is_local_dataset(path):
             return False
