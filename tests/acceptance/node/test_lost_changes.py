@@ -87,15 +87,16 @@ def test_a_cached_task_fails_once_its_argument_is_used_later(run):
 def test_a_task_fails_if_a_later_one_would_get_the_published_copy_of_its_file(run, tmp_path):
     for name in ("stale", "same", "listed", "temporary", "final"):
         (tmp_path / f"{name}.csv").write_text("1\n")
+    (tmp_path / "etl.log").write_text("1\n")
     body = (
-        "shell('echo 1 > same.csv; echo 2 > new.csv', name='fine')\n"
+        "shell('echo 1 > same.csv; echo 2 > new.csv; echo 2 >> etl.log', name='fine')\n"
         "shell('echo 2 > listed.csv', name='kept', files=['listed.csv'])\n"
         "shell('echo 2 > temporary.csv', name='dropped', scratch=['temporary.csv'])\n"
         "shell('cat *.csv; echo 2 > final.csv', name='last')"
     )
     assert not run(body).warnings
-    ended = run(f"shell('echo 2 > stale.csv')\n{body}", "FAILED")
-    assert "changed its copy of stale.csv, but later tasks get" in ended.reason
+    ended = run(f"shell('echo 2 >> stale.csv; echo 22 > etl.log')\n{body}", "FAILED")
+    assert "changed its copy of etl.log, stale.csv, but later tasks get" in ended.reason
 
 
 SEEKING = """

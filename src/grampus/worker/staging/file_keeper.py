@@ -7,7 +7,6 @@ is deleted with the run.
 from __future__ import annotations
 
 import asyncio
-import filecmp
 import os
 import re
 import shutil
@@ -44,7 +43,7 @@ from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import retry_delays
 from grampus.worker.staging.dbt_output import without_dbt_output
-from grampus.worker.staging.left_files import find_dangling, judge, name_by_folder
+from grampus.worker.staging.left_files import find_dangling, judge, name_by_folder, outdates
 from grampus.worker.staging.staged_attempt import StagedAttempt
 
 #: One more than an archive takes, so that too many files don't go unnoticed.
@@ -236,7 +235,7 @@ class FileKeeper:
         changed, unlisted = [], set(packed.unlisted_paths)
         for name, path in self._leftovers.items():
             with suppress(OSError):  # The bundle doesn't have it.
-                if path in unlisted and not filecmp.cmp(path, f"{source}/{name}", shallow=False):
+                if path in unlisted and outdates(path, f"{source}/{name}"):
                     changed.append(name)
         if not changed:
             return []

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import filecmp
 import os
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 from grampus.tasks.tracking.file_archive import LeftOut, describe, name_files
 from grampus.worker.core.journal_state import FolderRecord
+
+_PIECE_BYTES = 1024 * 1024
 
 
 class Verdict(NamedTuple):
@@ -39,6 +42,16 @@ def judge(
             " list it in `files`, and pass it on with files(TASK) or {{ tasks.TASK.files }}"
         )
     return Verdict("; ".join(losses), warnings)
+
+
+def outdates(path: str, published: str) -> bool:
+    """Returns True if a task's copy of a file has something that later tasks would miss. Lines
+    that it has added to a log don't count, because every task adds its own."""
+    if not path.endswith(".log"):
+        return not filecmp.cmp(path, published, shallow=False)
+    with open(published, "rb") as old, open(path, "rb") as new:
+        pieces = iter(lambda: old.read(_PIECE_BYTES), b"")
+        return any(piece != new.read(len(piece)) for piece in pieces)
 
 
 def name_by_folder(files: Sequence[str], mask: Callable[[str], str]) -> str:
