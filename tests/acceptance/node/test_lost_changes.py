@@ -99,27 +99,6 @@ def test_a_task_fails_if_a_later_one_would_get_the_published_copy_of_its_file(ru
     assert "changed its copy of etl.log, stale.csv, but later tasks get" in ended.reason
 
 
-SEEKING = """
-import glob, tempfile
-TEMPORARY = tempfile.mkdtemp()
-@task
-def found(earlier): return glob.glob("out/*.csv")
-@task
-def stash(): Path(TEMPORARY, "a").touch()
-@task
-def stashed(earlier): return os.listdir(TEMPORARY)
-"""
-
-
-@pytest.mark.rotates("dynamic")
-@both_kinds
-def test_a_task_fails_if_a_later_one_would_list_its_files_in_vain(run):
-    assert not run("found(write('plot.png'))", top=SEEKING).warnings
-    reason = run("found(write('a.csv'))", "FAILED", SEEKING).reason
-    assert "it wrote out/a.csv, but `found` looks for it" in reason
-    assert "it wrote a, but `stashed` looks" in run("stashed(stash())", "FAILED", SEEKING).reason
-
-
 DRAWING = """
 import numpy as np
 np.random.seed(0)

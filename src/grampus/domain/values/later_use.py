@@ -24,8 +24,6 @@ GLOBAL = "[global]"
 #: value already had, the `decimal` context, the draws from a generator, or only those draws that
 #: repeat an earlier task's.
 ENTRIES, CONTEXT, DRAWS, REPEATS = "[entries]", "[context]", "[draws]", "[repeats]"
-#: These end the path of a use of files, after the rest of their name or pattern.
-FILES = LISTING, DATABASE = "[listing]", "[database]"
 #: Paths that only say whether the task in `user` took parts of a value before the call, or after.
 EARLIER, LATER = "[earlier]", "[later]"
 #: Begins the reason of a task that has failed one of these checks. No `except` may handle that.
@@ -39,7 +37,7 @@ def is_global(use: LaterUse) -> bool:
 
 def is_unseen(use: LaterUse) -> bool:
     """Returns True for a global that is checked although nothing suggests a change."""
-    return is_global(use) and use.path[-1] in (ENTRIES, CONTEXT, DRAWS, REPEATS, *FILES)
+    return is_global(use) and use.path[-1] in (ENTRIES, CONTEXT, DRAWS, REPEATS)
 
 
 def encode_uses(uses: Iterable[LaterUse]) -> bytes:

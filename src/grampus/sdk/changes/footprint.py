@@ -57,7 +57,6 @@ class Footprint:
         #: The calls of the methods of globals. The last step is the method's name.
         self.methods: list[Variable] = []
         self.library_calls: list[LibraryCall] = []
-        self.calls: list[tuple[ast.Call, Scope]] = []
         #: The code that was read, with its globals.
         self.code: dict[ast.AST, dict[str, Any]] = {}
         self._enters_tasks = enters_tasks
@@ -77,14 +76,13 @@ class Footprint:
     def add(self, tree: ast.AST, namespace: dict[str, Any], hidden: set[str]) -> None:
         """Adds a piece of code. The names in `hidden` aren't globals there."""
         self.code[tree] = namespace
-        scope = Scope(namespace, hidden | bound_in(tree), dict(_imports_in(tree)))
+        scope = _Scope(namespace, hidden | bound_in(tree), dict(_imports_in(tree)))
         writes = map(scope.variable, through_aliases(writes_in(tree), tree))
         self.writes += filter(_is_plain_write, filter(None, writes))
         reads = list(filter(None, map(scope.variable, dict.fromkeys(reads_in(tree)))))
         self.reads += reads
-        for node in (each for each in ast.walk(tree) if isinstance(each, ast.Call)):
-            self.calls.append((node, scope))
-            if path := path_of(node.func):
+        for node in ast.walk(tree):
+            if isinstance(node, ast.Call) and (path := path_of(node.func)):
                 if name := scope.library_name(path):
                     self.library_calls.append(LibraryCall(name, node))
                 if name == "os.getenv" and node.args:
@@ -98,7 +96,7 @@ class Footprint:
             self._enter(vars(kind).get(each.steps[0] if each.steps else "__init__"))
 
 
-class Scope(NamedTuple):
+class _Scope(NamedTuple):
     namespace: dict[str, Any]
     hidden: set[str]
     #: The dotted names of what the function imports itself.
@@ -136,7 +134,7 @@ class Scope(NamedTuple):
 
 
 #: The modules whose functions are also recognized after `from module import name`.
-_KNOWN = ("os", "random", "numpy.random", "torch", "dotenv", "mlflow", "decimal", "glob")
+_KNOWN = ("os", "random", "numpy.random", "torch", "dotenv", "mlflow", "decimal")
 
 
 def _imports_in(tree: ast.AST) -> Iterator[tuple[str, str]]:

@@ -123,8 +123,6 @@ class SharedState:
         uses: list[LaterUse] = []
         with best_effort:
             task = self._task(function, is_workflow)
-            if options.get("cwd"):
-                task.unseen.sought.clear()
             if not task.calls:
                 self._check_once(task)
             task.calls[line] += 1
@@ -184,7 +182,7 @@ class SharedState:
             check = DRAWS if is_repeated else REPEATS
             uses.append(LaterUse((GLOBAL, *_GENERATORS[_NUMPY], check), (), text, False))
         if self._is_dynamic:
-            for later in self._live_tasks(_live_values()):
+            for later in self._live_tasks(_live_values()) if task.unseen.may_write else ():
                 _add_new(uses, task.unseen.uses_by(later.unseen))
             return
         for earlier in self._tasks.values():

@@ -9,7 +9,6 @@ from collections.abc import Iterator
 
 from grampus.domain.values.later_use import CONTEXT, ENTRIES, GLOBAL, LaterUse
 from grampus.sdk.changes.footprint import Footprint
-from grampus.sdk.changes.sought_files import sought_by
 from grampus.sdk.changes.source import known_steps
 from grampus.tasks.changes.objects import is_memoized, is_plain_data
 
@@ -30,13 +29,12 @@ class UnseenWrites:
         calls = {call.name for call in footprint.library_calls}
         self._sets_context = not calls.isdisjoint(_SETS_CONTEXT)
         self._uses_context = "decimal.Decimal" in calls and not self._sets_context
-        self.sought = list(sought_by(name, footprint))
+        self.may_write = self._sets_context or any(not each.steps for each in self._reads)
 
     def uses_by(self, later: UnseenWrites) -> Iterator[LaterUse]:
         """Yields what this task has to check because of a later one."""
-        if later is self:
+        if later is self or not self.may_write:
             return
-        yield from later.sought
         for held in self._reads:
             for read in () if held.steps else later._reads:
                 if held.value is not read.value:

@@ -7,21 +7,13 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, nullco
 from typing import Any
 
 from grampus.domain.run import OUTPUT_NOT_KEPT
-from grampus.domain.values.later_use import (
-    DIFFERS,
-    ENTRIES,
-    FILES,
-    LaterUse,
-    decode_uses,
-    is_global,
-)
+from grampus.domain.values.later_use import DIFFERS, ENTRIES, LaterUse, decode_uses, is_global
 from grampus.tasks.cache.hints import hint
 from grampus.tasks.changes.arguments import by_name, watch
 from grampus.tasks.changes.objects import walk
 from grampus.tasks.changes.paths import check_folders, checking_joins
 from grampus.tasks.failure import TaskFailure, class_names, one_line, raised_by_user
 from grampus.tasks.signatures.annotations import unwrapped
-from grampus.tasks.spec import Spec
 from grampus.tasks.values.carried_files import has_unpacked
 
 
@@ -44,11 +36,11 @@ class Checks:
         warn: Callable[[str], object],
         is_cached: bool = False,
         is_guarded: bool = True,
-        spec: Spec | None = None,
+        has_worker: bool = False,
     ) -> None:
-        """A version that isn't guarded only gets warnings. `local()` has no `spec`, because its
-        tasks share a process and a folder."""
-        self._spec = None if is_cached else spec  # A result would depend on what checks look at.
+        """A version that isn't guarded only gets warnings. `local()` has no worker, and its tasks
+        share one generator."""
+        self._reports_draws = has_worker and not is_cached
         self._is_cached, self._is_guarded = is_cached, is_guarded
         self._failure: TaskFailure | None = None
         self._later_uses, self._warn_once = later_uses, OncePerTopic(warn)
@@ -99,7 +91,8 @@ class Checks:
         uses = decode_uses(self._later_uses)
         watched: list[Any] = watch([x for x in uses if not is_global(x)], arguments, function)
         listening = ExitStack()
-        watched += _watch_globals(list(filter(is_global, uses)), function, listening, self._spec)
+        of_globals = list(filter(is_global, uses))
+        watched += _watch_globals(of_globals, function, listening, self._reports_draws)
         # A cached result may serve a later version of the workflow, which has other uses.
         all_uses = [LaterUse((key,), (), "") for key in arguments if is_cached]
         everything = watch(all_uses, arguments, function)
@@ -129,19 +122,13 @@ class Checks:
 
 
 def _watch_globals(
-    uses: list[LaterUse], function: object, listening: ExitStack, spec: Spec | None
+    uses: list[LaterUse], function: object, listening: ExitStack, reports_draws: bool
 ) -> Iterator[Any]:
     for use in uses:
-        if use.path[-1] in FILES:
-            # With `cwd`, `files` or a dataset, the later task may well look in the right folder.
-            if spec and not (use.is_brief or spec.task.cwd or spec.files_are_read or spec.writes):
-                from grampus.tasks.changes.sought_files import WatchedPlace
-
-                yield WatchedPlace(use, function, spec)
-        elif use.path[-1] != ENTRIES:
+        if use.path[-1] != ENTRIES:
             from grampus.tasks.changes.globals import WatchedGlobal
 
-            yield WatchedGlobal(use, function, spec is not None)
+            yield WatchedGlobal(use, function, reports_draws)
         elif not use.is_brief:
             from grampus.tasks.changes.entries import WatchedEntries
 

@@ -25,8 +25,8 @@ from grampus.tasks.signatures.annotations import unwrapped
 
 
 class WatchedGlobal:
-    def __init__(self, use: LaterUse, function: object, has_worker: bool) -> None:
-        self.use, self._has_worker = use, has_worker
+    def __init__(self, use: LaterUse, function: object, reports_draws: bool) -> None:
+        self.use, self._reports_draws = use, reports_draws
         self._namespace: Mapping[str, Any] = {}
         with best_effort:
             self._namespace = namespace_of(str(use.path[1]), function)
@@ -44,7 +44,7 @@ class WatchedGlobal:
             return ""
         if self.use.path[-1] != REPEATS:
             return self.use.user
-        if self._has_worker and (stream := os.environ.get("GRAMPUS_METRICS")):
+        if self._reports_draws and (stream := os.environ.get("GRAMPUS_METRICS")):
             append_line(stream, {DRAWN_FIELD: {self._start: self.use.user}})
         return ""
 

@@ -91,12 +91,6 @@ def is_memoized(value: object) -> bool:
     return type(value).__name__ == "_lru_cache_wrapper"
 
 
-def is_connection(value: object) -> bool:
-    """Returns True for a connection of SQLite or DuckDB."""
-    kind: Any = type(value)
-    return ("sqlite3", "Connection") in lineage(kind) or kind.__name__ == "DuckDBPyConnection"
-
-
 def is_table(value: object) -> bool:
     kind: Any = type(value)
     return not _SIZED.isdisjoint(lineage(kind))

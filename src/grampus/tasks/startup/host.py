@@ -48,7 +48,8 @@ class Host:
         self._outputs: dict[str, Any] | None = None
 
     def checks(self) -> Checks:
-        return Checks(self.spec.later_uses, warn, WATCHED in os.environ, is_guarded(), self.spec)
+        is_cached = WATCHED in os.environ
+        return Checks(self.spec.later_uses, warn, is_cached, is_guarded(), has_worker=True)
 
     def warn(self, text: str) -> None:
         """Adds a warning to the run."""

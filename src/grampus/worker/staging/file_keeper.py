@@ -34,7 +34,6 @@ from grampus.tasks.kinds.shell import SCRIPT_FILE
 from grampus.tasks.launch import plan
 from grampus.tasks.results.returned_paths import files_beside_inputs
 from grampus.tasks.tracking.file_archive import MAX_FILES, Extra, LeftOut, Packed, describe
-from grampus.tasks.tracking.scratch_files import without_scratch
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.core.journal_state import FolderRecord
 from grampus.worker.disk.owner import Disk
@@ -43,7 +42,13 @@ from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import retry_delays
 from grampus.worker.staging.dbt_output import without_dbt_output
-from grampus.worker.staging.left_files import find_dangling, judge, name_by_folder, outdates
+from grampus.worker.staging.left_files import (
+    find_dangling,
+    judge,
+    name_by_folder,
+    outdates,
+    without_scratch,
+)
 from grampus.worker.staging.staged_attempt import StagedAttempt
 
 #: One more than an archive takes, so that too many files don't go unnoticed.

@@ -5,8 +5,11 @@ from __future__ import annotations
 import filecmp
 import os
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
 from typing import NamedTuple
 
+from grampus.errors import UsageError
 from grampus.tasks.tracking.file_archive import LeftOut, describe, name_files
 from grampus.worker.core.journal_state import FolderRecord
 
@@ -52,6 +55,27 @@ def outdates(path: str, published: str) -> bool:
     with open(published, "rb") as old, open(path, "rb") as new:
         pieces = iter(lambda: old.read(_PIECE_BYTES), b"")
         return any(piece != new.read(len(piece)) for piece in pieces)
+
+
+def without_scratch(source: str, own: Sequence[str], files: list[str]) -> list[str]:
+    """Returns the files that neither the task's `own` patterns match, nor the `scratch` of the
+    project whose bundle is at `source`."""
+    if not files:
+        return files
+    from grampus.system.project_root import listed_in
+
+    lines = list(own)
+    with suppress(OSError):  # It may have no project file.
+        lines[:0] = listed_in(Path(source), "scratch") if source else ()
+    if not lines:
+        return files
+    from grampus.sdk.checkout.file_rule import patterns
+
+    try:
+        scratch = patterns(lines, "scratch")
+    except UsageError:  # Nobody may have checked them.
+        return files
+    return [file for file in files if not scratch.match_file(file)]
 
 
 def name_by_folder(files: Sequence[str], mask: Callable[[str], str]) -> str:

@@ -29,7 +29,6 @@ from grampus.errors import GrampusError, TooLarge, UsageError
 from grampus.system.disk_space import FULL_DISK, ROOM_TIMEOUT_S
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.tracking.file_archive import name_files
-from grampus.tasks.tracking.scratch_files import without_scratch
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.datasets.copies import Copy, Loan
 from grampus.worker.datasets.copy_thread import CopyThread
@@ -38,6 +37,7 @@ from grampus.worker.datasets.versions import Opened, open_version
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.blob_transfer import MAX_TRANSFERS, BlobTransfer, retry_delays
 from grampus.worker.staging.datasets.lending import DatasetLending
+from grampus.worker.staging.left_files import without_scratch
 from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob, NeededBlobs
 from grampus.worker.staging.staged_attempt import StagedAttempt
 
