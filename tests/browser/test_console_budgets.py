@@ -39,9 +39,9 @@ def test_size_of_script_and_styles() -> None:
 
 
 @pytest.mark.parametrize("size", [DESKTOP, PHONE], ids=["desktop", "phone"])
-# Each page asks who is logged in. A failed run also reads the run, its tasks, a log, who started
-# it, its version of the workflow, and the newest one.
-@pytest.mark.parametrize(("workflow", "most"), [("", 4), ("orders", 7)], ids=["now", "run"])
+# Each page asks who is logged in. A failed run also reads the run, its tasks, a log, its version
+# of the workflow, and the newest one.
+@pytest.mark.parametrize(("workflow", "most"), [("", 4), ("orders", 6)], ids=["now", "run"])
 def test_requests_and_layout_of_a_new_page(
     site: Site, tabs: Tabs, size: tuple[int, int], workflow: str, most: int
 ) -> None:

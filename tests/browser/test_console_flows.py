@@ -227,6 +227,11 @@ def test_retries_the_events_that_a_pause_has_kept(site, tabs, tmp_path) -> None:
         page.get_by_role("button", name="Retry the kept events").click()
         page.get_by_role("dialog").get_by_role("button", name="Retry").click()
         until(lambda: list(client.runs(workflow="ordered", state="SUCCEEDED")))
+        client.send_event("orders", {})
+        until(lambda: len(list(client.runs(workflow="ordered"))) == 2)
+        newest, _ = client.runs(workflow="ordered")
+        page.goto(f"/#/runs/{newest.id}")
+        expect(page.get_by_role("link", name="by event")).to_contain_text("of orders")
 
 
 def test_the_log_has_prints_and_log_messages_in_order(site, tabs, tmp_path) -> None:

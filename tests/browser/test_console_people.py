@@ -73,3 +73,8 @@ def test_an_admin_from_the_provider_invites_a_viewer(site: Site, tabs: Tabs) -> 
     expect(admin.get_by_role("dialog").get_by_role("alert")).to_contain_text("is already admin")
     admin.goto("/#/audit?user=bo")
     expect(admin.get_by_role("link", name="acceptInvitation")).to_be_visible()
+
+    admin.goto("/#/workflows/orders")
+    admin.get_by_role("button", name="New run").click()
+    admin.get_by_role("button", name="Start run").click()
+    expect(admin.locator(".run-facts")).to_contain_text(re.compile(r"by \w"))

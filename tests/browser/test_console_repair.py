@@ -101,6 +101,10 @@ def test_a_start_a_retry_and_a_backfill_run_what_they_show(site, tabs, tmp_path)
         dialog = page.get_by_role("dialog")
         page.get_by_role("button", name="Edit pool warehouse").click()
         dialog.get_by_label("Slots").fill("3")
+        # The dialog outlasts a read that fails.
+        page.route("**/api/v1/pools", lambda route: route.fulfill(status=500, json={}))
+        expect(page.locator(".pools > .alert")).to_be_visible()
+        page.unroute("**/api/v1/pools")
         dialog.get_by_role("button", name="Save").click()
         expect(page.locator(".pool")).to_contain_text("0 of 3 slots used, rate 600/1m")
 

@@ -97,6 +97,14 @@ def test_password_of_a_connection(site: Site, tabs: Tabs) -> None:
         dialog.get_by_role("button", name="Save").click()
         expect(page.get_by_text(f"postgresql://{shown}db.example.org:{port}/dw")).to_be_visible()
 
+    # Someone else changes it while the dialog is open.
+    page.get_by_role("button", name="Replace warehouse").click()
+    with site.client() as client:
+        client.connections.put("warehouse", "postgresql://etl@new.example.org/dw")
+    expect(page.get_by_text("postgresql://etl@new.example.org/dw")).to_be_visible()
+    dialog.get_by_role("button", name="Save").click()
+    expect(dialog.get_by_role("alert")).to_contain_text("has changed since you opened it")
+
 
 def test_backup_key_is_saved_and_opens_locked_secrets(site: Site, tabs: Tabs) -> None:
     with site.client() as client:

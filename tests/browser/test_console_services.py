@@ -120,9 +120,14 @@ def test_now_and_the_runs_show_a_job_with_its_command(site: Site, tabs: Tabs) ->
     expect(page.get_by_role("link", name="job_try by ann")).to_contain_text("--lr 10")
 
 
-def test_now_says_that_work_is_held(site: Site, tabs: Tabs) -> None:
+def test_now_has_buttons_for_held_work_and_for_conditions(site: Site, tabs: Tabs) -> None:
     page = tabs.new()
-    held = {"workflows": [], "conditions": [], "held": 2}
+    action = {"kind": "drain-worker", "subject": "gone", "task": ""}
+    condition = {
+        "kind": "worker_unreachable", "subject": "gone", "severity": "warning", "action": action,
+        "cause": "it is silent", "remedy": "start it", "since": "2026-03-01T06:00:00Z",
+    }  # fmt: skip
+    held = {"workflows": [], "conditions": [condition], "held": 2}
     answer_with(page, "overview", read(site, "overview") | held)
     line = {"id": "k3v7", "kind": "run", "workflow": "load", "tick": None}
     answer_with(page, "cluster/held", {"items": [line]})
@@ -131,6 +136,9 @@ def test_now_says_that_work_is_held(site: Site, tabs: Tabs) -> None:
     page.get_by_role("button", name="Release run k3v7").click()
     # The real server has read the request, but holds nothing.
     expect(page.get_by_role("alert")).to_contain_text("k3v7 isn't held")
+    silent = page.get_by_role("article").filter(has_text="it is silent")
+    silent.get_by_role("button", name="Drain gone").click()
+    expect(silent.get_by_role("alert")).to_contain_text("no worker gone")
 
 
 def test_now_says_why_a_service_does_not_answer(site: Site, tabs: Tabs, services: Services) -> None:

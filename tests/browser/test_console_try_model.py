@@ -109,6 +109,13 @@ def test_a_file_a_text_and_a_number_reach_the_model(ground: Ground, tabs: Tabs) 
     form.get_by_role("textbox").fill(text)
     expect(send(form)).to_contain_text('"size": 3')
 
+    # Only authors may read the saved example. Others get placeholders, and no error.
+    page.route("**/model-files/*", lambda route: route.fulfill(status=403, json={}))
+    page.reload()
+    request = page.get_by_role("region", name="Example request")
+    expect(request).to_contain_text("Replace the placeholder values")
+    expect(request.get_by_role("alert")).to_have_count(0)
+
 
 @pytest.mark.usefixtures("site")
 def test_a_scoring_run_warns_of_its_idle_gpu(ground: Ground) -> None:

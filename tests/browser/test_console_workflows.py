@@ -9,6 +9,7 @@ from pathlib import Path
 from playwright.sync_api import expect
 
 from tests.browser.conftest import Site, Tabs
+from tests.support.waiting import until
 
 #: A workflow of which the second version differs in one command.
 PRICES = "workflow: prices\ntasks:\n  read: {{shell: 'echo {words}'}}\n"
@@ -24,6 +25,12 @@ from grampus import shell, workflow
 def stock():
     shell("echo '<b>shelves</b>'", name="count_shelves", after=[shell("true", name="open")])
 """
+
+PASTE = """(field, text) => {
+    const clipboardData = new DataTransfer()
+    clipboardData.setData("text", text)
+    field.dispatchEvent(new ClipboardEvent("paste", { clipboardData, bubbles: true }))
+}"""
 
 
 def test_form_has_errors_at_their_fields(tabs: Tabs) -> None:
@@ -50,6 +57,29 @@ def test_double_click_starts_one_run(site: Site, tabs: Tabs, tmp_path: Path) -> 
         started = [run for run in client.runs("refunds") if run.params == {"file": str(file)}]
         assert [run.id for run in started] == re.findall("/runs/([a-z2-7]{12})", page.url)
         client.wait(started[0], timeout=60)
+
+
+def test_floats_and_pasted_lines_arrive_unchanged(site: Site, tabs: Tabs, tmp_path: Path) -> None:
+    file = tmp_path / "forest.yaml"
+    file.write_text(
+        "workflow: forest\nparams: {query: '', model: {type: json, default: {share: 1.0}}}\n"
+        "tasks: {fit: {sleep: 1ms}}\n"
+    )
+    query = "select 1 -- one\nfrom t"
+    with site.client() as client:
+        client.apply(file)
+        page = tabs.open("/workflows/forest?start=")
+        model = page.get_by_role("dialog").get_by_label("model")
+        expect(model).to_have_value('{"share":1.0}')
+        model.fill('{"share": 2.0, "trees": 2}')
+        page.get_by_role("dialog").get_by_label("query").evaluate(PASTE, query)
+        page.get_by_role("button", name="Start run").click()
+        page.wait_for_url("**/runs/*/fit")
+        page.get_by_role("button", name="New run", exact=True).click()
+        until(lambda: len(list(client.runs("forest"))) == 2)
+        for run in client.runs("forest"):
+            assert run.params["query"] == query
+            assert repr(run.params["model"]) == "{'share': 2.0, 'trees': 2}"
 
 
 def test_grid_leads_to_the_log_of_a_task(site: Site, tabs: Tabs) -> None:

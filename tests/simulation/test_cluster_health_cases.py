@@ -170,7 +170,9 @@ def test_a_planned_stop_is_no_condition_until_the_server_stays_away(cluster):
     for _ in range(RESTART_MS // 10_000 - 1):
         wait(cluster, 10.0)
         assert not conditions(cluster)
-    assert leader.membership.status().advice[0].startswith(f"Server {stopped.name} was shut down")
+    status = leader.membership.status()
+    assert status.advice[0].startswith(f"Server {stopped.name} was shut down")
+    assert status.advice_kinds == {status.advice[0]: "server_down"}
     assert "was shut down" in shows(cluster, ("server_down", stopped.name))
     recovers(cluster)
     cluster.kill(id_of(stopped))

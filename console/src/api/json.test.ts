@@ -1,5 +1,5 @@
 import { expect, test } from "vitest"
-import { parseJson, writeJson } from "./json"
+import { parseJson, parseValue, writeJson } from "./json"
 
 test.each([
   '{"id":1234567890123456789}',
@@ -14,4 +14,16 @@ test("only integers that JavaScript would change are no numbers", () => {
     9007199254740993n,
   ])
   expect(parseJson("12345678901234567890.5")).toBeTypeOf("number")
+})
+
+test.each(["1.0", '{"max_features":1.0,"depth":1,"tol":[1e3,-0.0,0.5],"id":9007199254740993}'])(
+  "the floats in the value %s stay floats",
+  (text) => expect(writeJson(parseValue(text))).toBe(text),
+)
+
+test("a response keeps the floats of params, and has plain numbers elsewhere", () => {
+  const run = '{"params":{"model":{"max_features":1.0}},"cpu":2.0}'
+  expect(writeJson(parseJson(run))).toBe(run.replace("2.0", "2"))
+  const workflow = '{"params":[{"default":[1.0],"choices":[3.0],"json_schema":{"minimum":2.0}}]}'
+  expect(writeJson(parseJson(workflow))).toBe(workflow.replace("2.0", "2"))
 })

@@ -588,6 +588,9 @@ export interface components {
         };
         ClusterAnswer: {
             advice: string[];
+            advice_kinds?: {
+                [key: string]: string;
+            };
             applied: number;
             apply_version: number;
             can_lose: number | null;
@@ -737,6 +740,11 @@ export interface components {
             next?: string | null;
         };
         DatasetGap: {
+            backfill: [
+                string,
+                string,
+                string
+            ] | null;
             command: string;
             first: string;
             last: string;
@@ -2922,6 +2930,7 @@ export interface components {
         };
         RunDetails: {
             backfill: string;
+            by: string;
             cleaning: string[];
             counts: {
                 [key: string]: number;
@@ -2932,9 +2941,11 @@ export interface components {
             datasets: components["schemas"]["DatasetUseAnswer"][];
             deadline: string | null;
             ended: string | null;
+            event: number | null;
             failure: components["schemas"]["FailureAnswer"] | null;
             has_drafts: boolean;
             id: string;
+            is_replica: boolean;
             job: components["schemas"]["JobAnswer"] | null;
             late: string;
             may_have_models: boolean;
@@ -2956,6 +2967,7 @@ export interface components {
             /** Format: date-time */
             tick: string;
             tick_local: string | null;
+            topic: string;
             trial: boolean;
             undone_writes: boolean;
             version: number;
@@ -3799,6 +3811,7 @@ export interface components {
             max_attempts: number;
             members: components["schemas"]["AttemptAnswer"][];
             name: string;
+            not_yet: boolean;
             operator: string;
             optional: boolean;
             output: boolean;

@@ -140,16 +140,10 @@ test("a server with a full disk gets no check mark", () => {
 })
 
 test("advice that a condition already gives is shown once", () => {
-  const conditions = [
-    { cause: "server S3 was shut down", remedy: "start it again" },
-    { cause: "there is no leader; s2 is silent", remedy: "start the others" },
-  ] as HealthCondition[]
-  const repeated = [
-    "Server S3 was shut down. Start it again",
-    "There is no leader. Start the others",
-  ]
-  const others = ["Server s2 was shut down. Start it again", "Two voters tolerate no failure."]
-  expect(adviceToShow(cluster(three, { conditions, advice: [...repeated, ...others] }))).toEqual(
-    others,
+  const conditions = [{ kind: "no_leader" }] as HealthCondition[]
+  const advice_kinds = { "There is no leader.": "no_leader", "A disk is full.": "low_disk" }
+  const advice = [...Object.keys(advice_kinds), "Two voters tolerate no failure."]
+  expect(adviceToShow(cluster(three, { conditions, advice, advice_kinds }))).toEqual(
+    advice.slice(1),
   )
 })

@@ -45,9 +45,9 @@ export const isAlone = ({ members }: Cluster): boolean => members.length === 1
 
 /** The advice without what the page explains elsewhere: its conditions, and how to add servers. */
 export function adviceToShow(cluster: Cluster): string[] {
-  const causes = cluster.conditions.map(({ cause }) => cause.replace(/;.*/s, "").toLowerCase())
+  const kinds = cluster.conditions.map(({ kind }) => kind)
   return cluster.advice
-    .filter((text) => !causes.some((cause) => text.toLowerCase().startsWith(cause)))
+    .filter((text) => !kinds.includes(cluster.advice_kinds?.[text] ?? ""))
     .filter((text) => text !== cluster.growth_advice)
 }
 

@@ -13,8 +13,6 @@ import { State } from "../states/mark"
 import { BackfillButton } from "./strip_backfill"
 
 const REFRESH_MS = 10_000
-/** The command that fills a gap. Its dates are run dates, which can differ from the gap's. */
-const BACKFILL = /^grampus backfill start (\S+) --from (\S+) --to (\S+)$/
 
 export const useDatasetGraph = () =>
   useRead<DatasetGraph>(address(["datasets:graph"]), { every: REFRESH_MS })
@@ -40,7 +38,7 @@ function Gaps({ node: { name, gaps } }: { node: DataNode }) {
   const newest = gaps?.newest[0]
   if (!gaps || !newest) return null
   const dates = [...new Set([newest.first, newest.last])].join(" to ")
-  const [, schedule, first = "", last = ""] = BACKFILL.exec(newest.command) ?? []
+  const [schedule, first = "", last = ""] = newest.backfill ?? []
   return (
     <article className="dataset-trouble">
       <State state="INCOMPLETE" />

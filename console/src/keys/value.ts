@@ -1,6 +1,6 @@
 /** Values of keys are bytes. Most of them are JSON or text. */
 
-import { parseJson, writeJson } from "../api/json"
+import { parseValue, writeJson } from "../api/json"
 
 export interface Value {
   kind: "JSON" | "text" | "bytes"
@@ -64,7 +64,7 @@ function decodeText(bytes: Uint8Array): string | null {
 function formatJson(text: string): string | null {
   if (!/^\s*[[{]/.test(text)) return null
   try {
-    return writeJson(parseJson(text), 2)
+    return writeJson(parseValue(text), 2)
   } catch {
     return null
   }

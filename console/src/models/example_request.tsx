@@ -14,7 +14,7 @@ export function ExampleRequest({ service }: { service: Service }) {
   return (
     <section className="example-request" aria-label="Example request">
       <h2>Example request</h2>
-      <ProblemText error={example.error} />
+      {example.error?.status !== 403 && <ProblemText error={example.error} />}
       {inputs.length === 0 ? (
         <p className="quiet">
           The inputs of {live_model} are not known. To get a request here, use {addExample}.

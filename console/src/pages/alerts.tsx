@@ -85,11 +85,7 @@ export function AlertsPage() {
       <div className="alerts-columns">
         <section aria-label="Messages">
           <h2>Messages</h2>
-          {items.length === 0 && (
-            <p className="empty">
-              No messages have been sent yet. Add a connection, then a rule, and send a test.
-            </p>
-          )}
+          {items.length === 0 && <p className="empty">No messages have been sent yet.</p>}
           <ul>
             {items.map((message) => (
               <Message key={message.id} message={message} />

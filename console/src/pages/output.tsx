@@ -21,7 +21,6 @@ import { Attempts } from "../run/attempts"
 import { ItemTable } from "../run/item_table"
 import { Log } from "../run/log"
 import { Notebook } from "../run/notebook"
-import { isLooking } from "../run/task_rows"
 import { runDate } from "../run/tick"
 import { STREAMS, type Target } from "../run/use_log"
 import { State } from "../states/mark"
@@ -75,7 +74,7 @@ export function LogPage(props: OutputProps) {
           target={readTarget(query)}
           run={run.id}
           attempt={attempt}
-          isLook={isLooking(task)}
+          isLook={task.not_yet}
           isPage
         />
       )}

@@ -17,7 +17,6 @@ import { Head } from "../run/head"
 import { Inspector } from "../run/inspector"
 import { JobPanel } from "../run/job_panel"
 import { neighbour } from "../run/neighbours"
-import { whyStopped } from "../run/stopped_replica"
 import { Actions, needsSummary, Summary } from "../run/summary"
 import { TaskPanel } from "../run/task_panel"
 import { isDriver } from "../run/task_rows"
@@ -125,7 +124,7 @@ export function RunPage({ run: id, task: asked }: { run: string; task: string | 
               mayRunAgain={
                 isOver &&
                 !isDeleted &&
-                !(run.state === "CANCELLED" && (run.trial || whyStopped(run) !== null))
+                !(run.state === "CANCELLED" && (run.trial || run.is_replica))
               }
               task={task}
               element={element}

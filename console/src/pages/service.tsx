@@ -122,7 +122,7 @@ export function ServicePage({ name }: { name: string }) {
       <Records name={name} />
       <div className="service-columns">
         <div>
-          <Replicas service={service} isFirst={isFirst} />
+          <Replicas service={service} />
           <Traffic service={service} />
           {model && !isFirst && <ServedModels service={name} />}
           <TryModel service={service} />

@@ -1,15 +1,13 @@
 import { type ReactNode, useState } from "react"
 import { address } from "../api/http"
 import { useRead } from "../api/queries"
-import type { Run, StoryPage, Workflow } from "../api/types"
+import type { Run, RunDetails, Workflow } from "../api/types"
 import { TaskCounts } from "../parts/task_counts"
 import { ago, moment, took, until } from "../parts/time"
 import { TrialLabel } from "../parts/trial_label"
 import { backfillRunsPath, href, runPath, workflowPath } from "../routes/hash"
 import { State } from "../states/mark"
 import { shownState } from "../states/states"
-import { startingEvent } from "./starting_event"
-import { whyStopped } from "./stopped_replica"
 import { dataDate, shownParams, tickText, utcText } from "./tick"
 import { Values } from "./values"
 import { Warnings } from "./warnings"
@@ -19,7 +17,7 @@ import "./head.css"
 type OnLeave = (to: "older" | "newer") => Promise<boolean>
 
 interface HeadProps {
-  run: Run
+  run: RunDetails
   now: number
   /** Goes to the run of the same workflow before or after this one. */
   onLeave: OnLeave
@@ -46,7 +44,10 @@ export function Head({ run, now, onLeave, hasCounts, children }: HeadProps) {
         </nav>
       </div>
       <p className="run-facts">
-        <State state={shownState(run)} {...(whyStopped(run) !== null && { text: "stopped" })} />
+        <State
+          state={shownState(run)}
+          {...(run.is_replica && run.state === "CANCELLED" && { text: "stopped" })}
+        />
         {run.started && <span>{took(run.started, run.ended, now)}</span>}
         <span>
           {moment(run.created, now)}, {ago(run.created, now)}
@@ -131,24 +132,16 @@ function Parent({ run: { parent, parent_task: task } }: { run: Run }) {
   )
 }
 
-/** As "anna". Schedules, backfills and parent runs take several words, and are shown elsewhere. */
-const PERSON = /^submitted by (\S+)(?: as a trial)?: /
-
 /** The person or the event that started the run. */
-function StartedBy({ run: { id, workflow } }: { run: Run }) {
-  const story = useRead<StoryPage>(address(["runs", id, "story"], { limit: 1 }), { isFixed: true })
-  const text = story.data?.items[0]?.text ?? ""
-  const person = PERSON.exec(text)?.[1]
-  if (person) return <span>by {person}</span>
-  const event = startingEvent(text)
-  if (!event) return null
+function StartedBy({ run: { workflow, by, event, topic } }: { run: RunDetails }) {
+  if (event === null) return by ? <span>by {by}</span> : null
   return (
     <a
       className="text"
       style={{ overflowWrap: "anywhere" }}
       href={href(`${workflowPath(workflow)}?show=schedule`)}
     >
-      by {event}
+      by event {event} of {topic}
     </a>
   )
 }

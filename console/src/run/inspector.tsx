@@ -24,7 +24,7 @@ import { Result } from "./result"
 import { maySet, SetTask } from "./set_task"
 import { SubRun } from "./sub_run"
 import { TaskCommand } from "./task_command"
-import { isDriver, isLooking } from "./task_rows"
+import { isDriver } from "./task_rows"
 import { rulesText } from "./task_rules"
 import { ElementWaits, Waits } from "./waits"
 import "./inspector.css"
@@ -152,13 +152,13 @@ function TaskInspector(props: InspectorProps) {
       </div>
       <p className="inspector-facts">
         <span>
-          {isLooking(task)
+          {task.not_yet
             ? "not yet"
             : word(
                 attempt && !member && (!isWaiting || !attempt.ended) ? attempt.state : task.state,
               )}
         </span>
-        {attempt && !isLooking(task) ? (
+        {attempt && !task.not_yet ? (
           <span>{took(attempt.started, attempt.ended, now)}</span>
         ) : (
           task.started && <span>{took(task.started, task.ended, now)}</span>
@@ -246,7 +246,7 @@ function withoutLog({ started, reason, kind, state }: Task): string {
 function Written({ run, task, attempt }: { run: string; task: Task; attempt: Attempt }) {
   const hasNotebook = task.kind === "notebook" && task.output && attempt === task.attempts.at(-1)
   const [isLog, setLog] = useState(false)
-  if (!hasNotebook) return <Log run={run} attempt={attempt} isLook={isLooking(task)} />
+  if (!hasNotebook) return <Log run={run} attempt={attempt} isLook={task.not_yet} />
   return (
     <>
       <div className="inspector-attempts" role="tablist" aria-label="Notebook or log">

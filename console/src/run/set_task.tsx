@@ -1,6 +1,6 @@
 import { useState } from "react"
 import { type SettableState, setTask } from "../api/changes"
-import { parseJson } from "../api/json"
+import { parseValue } from "../api/json"
 import { useMayAs } from "../api/me"
 import type { Run, Task } from "../api/types"
 import { Dialog, DialogButtons } from "../parts/dialog"
@@ -26,7 +26,7 @@ export function SetTask({ run, task }: { run: Run; task: Task }) {
   const text = state === "SUCCEEDED" ? value.trim() : ""
   const isWrong = text !== "" && !isJson(text)
   const change = useChange({
-    mutationFn: () => setTask(run.id, task.name, state, text ? parseJson(text) : undefined),
+    mutationFn: () => setTask(run.id, task.name, state, text ? parseValue(text) : undefined),
     onSuccess: () => setOpen(false),
   })
   return (
@@ -90,7 +90,7 @@ export function SetTask({ run, task }: { run: Run; task: Task }) {
 
 function isJson(text: string): boolean {
   try {
-    parseJson(text)
+    parseValue(text)
     return true
   } catch {
     return false

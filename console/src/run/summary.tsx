@@ -4,7 +4,7 @@ import { address } from "../api/http"
 import { useMayAs } from "../api/me"
 import { useRead } from "../api/queries"
 import { newRunId } from "../api/run_id"
-import type { Explanation, RerunPlan, Run, Workflow } from "../api/types"
+import type { Explanation, RerunPlan, Run, RunDetails } from "../api/types"
 import { useKeys } from "../frame/keyboard"
 import { Confirm } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
@@ -18,16 +18,14 @@ import { usePlan } from "../rerun/use_plan"
 import { go, href, runPath, workflowPath } from "../routes/hash"
 import { Mark } from "../states/mark"
 import { isFinal, shownState, word } from "../states/states"
-import type { Definition } from "../workflow/definition"
 import { PausedNote, ResumeWorkflow, usePausedWorkflow } from "../workflow/paused"
-import { whyStopped } from "./stopped_replica"
 import { isDriver, type TaskRow } from "./task_rows"
 import { dataDate, sameTick } from "./tick"
 import { EXPLAIN_MS, reasonText } from "./waits"
 import "./summary.css"
 
 interface SummaryProps {
-  run: Run
+  run: RunDetails
   /** True if the run does not exist any more. */
   isDeleted: boolean
   tasks: TaskRow[]
@@ -75,15 +73,6 @@ export function Summary({ run, isDeleted, tasks, onSelect, now }: SummaryProps) 
 }
 
 function Progress({ run, tasks, now }: Pick<SummaryProps, "run" | "tasks" | "now">) {
-  const stopped = whyStopped(run)
-  if (stopped !== null) {
-    return (
-      <>
-        <h2>The service stopped this replica</h2>
-        <p>{stopped}</p>
-      </>
-    )
-  }
   if (isFinal(run.state)) {
     const failed = countFailed(run)
     const optional =
@@ -91,7 +80,8 @@ function Progress({ run, tasks, now }: Pick<SummaryProps, "run" | "tasks" | "now
     return (
       <>
         <h2>
-          The run {run.state === "SUCCEEDED" ? "succeeded" : `is ${word(run.state)}`}
+          The {run.is_replica ? "replica" : "run"}{" "}
+          {run.state === "SUCCEEDED" ? "succeeded" : `is ${word(run.state)}`}
           {run.started && ` after ${took(run.started, run.ended, now)}`}
         </h2>
         <p>{[run.reason, optional].filter(Boolean).join("; ")}</p>
@@ -147,20 +137,11 @@ function Waiting({ run, state }: { run: Run; state: string }) {
 
 type Question = "cancel" | "now" | "retry" | "start"
 
-/** True for a replica of a service and for an interpreter: nobody can pause or repeat them. */
-function useIsEndpoint({ workflow, version, trial }: Run): boolean {
-  const path = trial ? null : address(["workflows", workflow], { version })
-  const { data } = useRead<Workflow>(path, { isFixed: true })
-  const definition = data?.definition as Definition | undefined
-  return definition?.tasks.some((task) => task.endpoint !== undefined) ?? false
-}
-
 /** The buttons that change a run, or start another one like it. */
-export function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
+export function Actions({ run, isDeleted }: { run: RunDetails; isDeleted: boolean }) {
   const [question, setQuestion] = useState<Question | null>(null)
   const id = useRef(newRunId())
   const mayChange = useMayAs("operator", run.workflow)
-  const isEndpoint = useIsEndpoint(run)
   const newest = useNewestVersion(run, run.state === "FAILED")
   // A trial may have no published workflow to ask for.
   const isHeld = run.state === "QUEUED" && (!run.trial || run.reason !== "")
@@ -178,10 +159,10 @@ export function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
     go(runPath(id.current))
   }
   const action = useChange({ mutationFn: act })
-  const hasFailed = run.state === "FAILED" && !isDeleted && !isEndpoint
+  const hasFailed = run.state === "FAILED" && !isDeleted && !run.is_replica
   const isOver = isFinal(run.state) || isDeleted
   // A new run would use the published code instead of the trial's.
-  const mayRepeat = !isEndpoint && !run.trial
+  const mayRepeat = !run.is_replica && !run.trial
   const isCancelling = run.state === "CANCELLING"
   useKeys({
     r:
@@ -228,7 +209,7 @@ export function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
         ) : (
           <>
             {paused && <ResumeWorkflow name={paused.name} />}
-            {!isEndpoint && !isCancelling && (
+            {!run.is_replica && !isCancelling && (
               <button
                 type="button"
                 className="button"

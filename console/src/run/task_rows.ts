@@ -35,17 +35,13 @@ export interface TaskRow {
 
 const msOrNull = (time: string | null) => (time === null ? null : ms(time))
 
-/** True if the task looks for something that is not there yet. Its last look is no failure. */
-export const isLooking = ({ state, reason }: Pick<Task, "state" | "reason">): boolean =>
-  state === "RETRYING" && reason.startsWith("not yet")
-
 /**
  * What runs as a list, as another run or without a worker has no attempts: its time is one bar. So
  * is that of a task that looks for something, of which only the last look is known.
  */
 function barsOf(task: Task): Bar[] {
   const { state, started, ended, attempts } = task
-  if ((attempts.length === 0 || task.kind === "wait" || isLooking(task)) && started !== null) {
+  if ((attempts.length === 0 || task.kind === "wait" || task.not_yet) && started !== null) {
     return [{ state, started: ms(started), ended: msOrNull(ended) }]
   }
   return attempts.map((attempt) => ({

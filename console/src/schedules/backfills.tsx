@@ -20,11 +20,11 @@ export function Backfills() {
   const { data, error } = useRead<BackfillPage>(address(["backfills"], { limit: LIMIT }), {
     every: (page) => (page?.items.some(({ state }) => state === "RUNNING") ? LIVE_MS : CALM_MS),
   })
-  if (error) return <ProblemText error={error} />
-  if (!data || data.items.length === 0) return null
+  if (!data?.items.length) return <ProblemText error={error} />
   return (
     <section className="backfills">
       <h2>Backfills</h2>
+      <ProblemText error={error} />
       <ul>
         {data.items.map((backfill) => (
           <Row key={backfill.id} backfill={backfill} />

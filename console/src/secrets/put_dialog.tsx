@@ -1,10 +1,11 @@
-import type { ReactNode } from "react"
+import { type ReactNode, useState } from "react"
 import { useMayChange } from "../api/connection"
-import { address, send } from "../api/http"
+import { address } from "../api/http"
 import { refresh } from "../api/queries"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { useChange } from "../parts/use_change"
+import { putUnlessChanged } from "./put"
 import { patternToSend, ScopeField } from "./scope"
 import "./put_dialog.css"
 
@@ -26,6 +27,8 @@ interface PutDialogProps {
 /** The form that stores a secret or a connection. What is there is only replaced on purpose. */
 export function PutDialog(props: PutDialogProps) {
   const { title, section, before, name = "", isForAll, toBody, onClose, children } = props
+  // The list is read again while the dialog is open.
+  const [revision] = useState(before?.revision ?? 0)
   const mayChange = useMayChange()
   const put = useChange({
     // The form is an argument, and not its values, which a mutation would keep.
@@ -33,11 +36,9 @@ export function PutDialog(props: PutDialogProps) {
       const data = new FormData(form)
       const field = (key: string) => String(data.get(key) ?? "")
       const workflows = patternToSend(before, data)
-      const body = { ...toBody(field), if_revision: before?.revision ?? 0 }
-      await send(address([section, before?.name ?? field("name")], { workflows }), {
-        method: "PUT",
-        body,
-      })
+      const stored = before?.name ?? field("name")
+      const path = address([section, stored], { workflows })
+      await putUnlessChanged(stored, path, { ...toBody(field), if_revision: revision })
     },
     onSuccess: onClose,
     onSettled: () => refresh(),

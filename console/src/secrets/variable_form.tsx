@@ -1,13 +1,14 @@
 import { useQuery } from "@tanstack/react-query"
 import { useState } from "react"
 import { useMayChange } from "../api/connection"
-import { address, type Problem, read, send } from "../api/http"
+import { address, type Problem, read } from "../api/http"
 import { refresh } from "../api/queries"
 import type { Variable } from "../api/types"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { useChange } from "../parts/use_change"
 import { HiddenField } from "./hidden_field"
+import { putUnlessChanged } from "./put"
 import { patternToSend, ScopeField } from "./scope"
 import { brokenJson, withLineBreaksOf } from "./variable_text"
 import "./put_dialog.css"
@@ -76,16 +77,7 @@ function Form({ before, value = "", wasSecret, onClose }: FormProps) {
         secret: isMarked,
         if_revision: before?.revision ?? 0,
       }
-      try {
-        await send(address(["variables", name], { workflows, kind }), { method: "PUT", body })
-      } catch (error) {
-        if ((error as Problem).kind !== "precondition-failed") throw error
-        throw new Error(
-          before
-            ? `${name} has changed since you opened it. Copy your text, cancel, and edit it again.`
-            : `${name} exists already. To change it, use Edit.`,
-        )
-      }
+      await putUnlessChanged(name, address(["variables", name], { workflows, kind }), body)
     },
     onSuccess: onClose,
     onSettled: () => refresh(),

@@ -23,7 +23,7 @@ export function Preflight({ service }: { service: ServiceDetail }) {
       <h2>Preflight of {revisionName(version, model)}</h2>
       <ul>
         {preflight.map((text) => (
-          <li key={text} className={text.startsWith("warning") ? "preflight-warning" : undefined}>
+          <li key={text}>
             <Sentence text={text} />
           </li>
         ))}

@@ -11,7 +11,6 @@ import {
   order,
   sentence,
   shortSince,
-  startStage,
   takesRequests,
 } from "./present"
 
@@ -135,12 +134,6 @@ test("each reason is there once, and that of the scheduler replaces that of the 
   ])
 })
 
-test("a model that is loading says so, without the status of its health check", () => {
-  const reason = "GET /services/web/ready returned status 503: the model is being opened"
-  const found = service("web", { members: [replica("c", { down_since: ago(90), reason })] })
-  expect(missingReasons(found, new Map())[0]?.reason).toBe("the model is being opened")
-})
-
 test("an update names both versions", () => {
   expect(describeVersion(service("web"))).toBe("revision 2")
   expect(describeVersion(service("web", { live: 1, updating: true }))).toBe(
@@ -172,10 +165,4 @@ test.each<[Partial<VersionTraffic>, string, string]>([
     ...fields,
   }
   expect([describeErrors(traffic), describeLatency(traffic)]).toEqual([errors, latency])
-})
-
-test("a first start shows its stage without a line of code", () => {
-  const reason =
-    "GET /services/a/ready returned status 503: the model is being opened, at _ops.py:189 in py_impl"
-  expect(startStage(reason)).toBe("the model is being opened")
 })

@@ -201,16 +201,8 @@ export function missingReasons(
 ): { reason: string; replicas: number }[] {
   const found = new Map<string, number>()
   for (const { run, down_since, reason: known } of members) {
-    const reason = plainReason(why.get(run) ?? known)
+    const reason = why.get(run) ?? known
     if (down_since && reason) found.set(reason, (found.get(reason) ?? 0) + 1)
   }
   return [...found].map(([reason, replicas]) => ({ reason, replicas }))
 }
-
-/** A model's replica answers health checks with 503 and what it is doing. Only the latter is news. */
-export const plainReason = (reason: string): string =>
-  reason.replace(/GET \/services\/\S+\/ready returned status 503: /, "")
-
-/** Drops the line of code at which a loading model is, which helps only once it seems stuck. */
-export const startStage = (reason: string): string =>
-  plainReason(reason).replace(/, at \S+:\d+ in \S+$/, "")

@@ -2,19 +2,19 @@ import type { Replica, Service } from "../api/types"
 import { Ago } from "../parts/live"
 import { href, runPath } from "../routes/hash"
 import { State } from "../states/mark"
-import { plainReason, replicaLook, revisionName, startStage } from "./present"
+import { replicaLook, revisionName } from "./present"
 import { Where } from "./service_row"
 import "./replicas.css"
 
-/** The processes of a service, newest first. `isFirst` is true during its first start. */
-export function Replicas({ service, isFirst }: { service: Service; isFirst: boolean }) {
+/** The processes of a service, newest first. */
+export function Replicas({ service }: { service: Service }) {
   const { members } = service
   return (
     <section aria-label="Replicas">
       <h2>Replicas</h2>
       <ul className="replicas">
         {members.map((replica) => (
-          <Row key={replica.run} replica={replica} isFirst={isFirst} />
+          <Row key={replica.run} replica={replica} />
         ))}
       </ul>
       {members.length === 0 && <p className="empty">No replicas are running.</p>}
@@ -22,7 +22,7 @@ export function Replicas({ service, isFirst }: { service: Service; isFirst: bool
   )
 }
 
-function Row({ replica, isFirst }: { replica: Replica; isFirst: boolean }) {
+function Row({ replica }: { replica: Replica }) {
   const { run, version, model, worker, attempt, since, reason } = replica
   const { state, text } = replicaLook(replica)
   return (
@@ -42,7 +42,7 @@ function Row({ replica, isFirst }: { replica: Replica; isFirst: boolean }) {
       </a>
       {reason && (
         <p className="quiet" title={reason}>
-          {(isFirst ? startStage : plainReason)(reason)}
+          {reason}
         </p>
       )}
     </li>

@@ -5,7 +5,7 @@ import { WithCode } from "../parts/with_code"
 import { href, servicePath } from "../routes/hash"
 import { Mark } from "../states/mark"
 import { OpenLink } from "./open_link"
-import { conditionOf, describeVersion, MARKS, needsPerson, plainReason } from "./present"
+import { conditionOf, describeVersion, MARKS, needsPerson } from "./present"
 import { TrafficSummary } from "./traffic_summary"
 import { Why } from "./why"
 import "./service_row.css"
@@ -49,7 +49,7 @@ export const ServiceRow = memo(function ServiceRow(props: ServiceRowProps) {
         note &&
         note !== condition && (
           <p className="service-row-note quiet">
-            <WithCode text={plainReason(note)} />
+            <WithCode text={note} />
           </p>
         )
       )}

@@ -2,14 +2,7 @@ import type { Service } from "../api/types"
 import { useRunReasons } from "../parts/run_reasons"
 import { count } from "../parts/text"
 import { WithCode } from "../parts/with_code"
-import {
-  explainedRuns,
-  missingReasons,
-  needsPerson,
-  plainReason,
-  revisionName,
-  takesRequests,
-} from "./present"
+import { explainedRuns, missingReasons, needsPerson, revisionName, takesRequests } from "./present"
 
 /** Why replicas of services that need a person have no worker, by run. */
 export const useWhy = (services: Service[], now: number): Map<string, string> =>
@@ -59,7 +52,7 @@ export function Why({ service, why }: WhyProps) {
       ))}
       {reasons.length === 0 && !rejected && !alias_rejected && !errors && (
         <p>
-          <WithCode text={plainReason(service.note)} />
+          <WithCode text={service.note} />
         </p>
       )}
     </div>

@@ -15,11 +15,11 @@ const MAX_NAMED = 5
 /** Pools limit how many tasks use the same database or API. Nothing if there are none. */
 export function Pools() {
   const { data, error } = useRead<PoolList>(address(["pools"]), { every: CALM_MS })
-  if (error) return <ProblemText error={error} />
-  if (!data || data.items.length === 0) return null
+  if (!data?.items.length) return <ProblemText error={error} />
   return (
     <section className="pools">
       <h2>Pools</h2>
+      <ProblemText error={error} />
       <ul>
         {data.items.map((pool) => (
           <Row key={pool.name} pool={pool} />

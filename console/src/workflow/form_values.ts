@@ -3,7 +3,7 @@
  * valid is decided by the server: a text that has not the form of its type is sent as it is.
  */
 
-import { parseJson, writeJson } from "../api/json"
+import { parseValue, writeJson } from "../api/json"
 import { emptyRecord, own } from "../api/names"
 import type { FieldProblem } from "../api/types"
 import { readInteger, readNumber } from "../parts/numbers"
@@ -166,7 +166,7 @@ function toValue(schema: ValueSchema, text: string): unknown {
 
 function readAny(text: string): unknown {
   try {
-    return parseJson(text)
+    return parseValue(text)
   } catch {
     return text
   }
@@ -174,7 +174,7 @@ function readAny(text: string): unknown {
 
 function readJson(text: string): unknown {
   try {
-    return parseJson(text)
+    return parseValue(text)
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error)
     throw new Error(`Invalid JSON (strings need double quotes): ${why}`)

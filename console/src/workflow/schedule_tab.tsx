@@ -1,4 +1,5 @@
 import { address } from "../api/http"
+import { writeJson } from "../api/json"
 import { usePages } from "../api/pages"
 import { CALM_MS, useRead } from "../api/queries"
 import { workflowOf } from "../api/rights"
@@ -122,7 +123,7 @@ function Event({ rule: { where, params }, topic }: { rule: Schedule; topic: stri
               <dt>{name}</dt>
               <dd>
                 <code>
-                  {withPlaceholders(typeof value === "string" ? value : JSON.stringify(value))}
+                  {withPlaceholders(typeof value === "string" ? value : writeJson(value))}
                 </code>
               </dd>
             </div>

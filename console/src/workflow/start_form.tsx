@@ -1,4 +1,4 @@
-import { type FormEvent, useEffect, useId, useRef, useState } from "react"
+import { type ClipboardEvent, type FormEvent, useEffect, useId, useRef, useState } from "react"
 import { startRun } from "../api/changes"
 import { Problem } from "../api/http"
 import { useMayAs } from "../api/me"
@@ -246,5 +246,22 @@ function Input({ param, text, onChange, more }: InputProps) {
     return <textarea {...common} rows={rows} onChange={(event) => onChange(event.target.value)} />
   }
   const type = control === "date" ? "date" : "text"
-  return <input {...common} type={type} onChange={(event) => onChange(event.target.value)} />
+  // The browser would replace line breaks with spaces.
+  function keepLines(event: ClipboardEvent<HTMLInputElement>) {
+    const pasted = event.clipboardData.getData("text")
+    const { selectionStart: start, selectionEnd: end } = event.currentTarget
+    if (start === null || end === null || !pasted.trim().includes("\n")) return
+    event.preventDefault()
+    onChange(value.slice(0, start) + pasted.replaceAll("\r\n", "\n") + value.slice(end))
+    // A larger field takes the place of this one.
+    requestAnimationFrame(() => document.getElementById(more.id)?.focus())
+  }
+  return (
+    <input
+      {...common}
+      type={type}
+      onPaste={keepLines}
+      onChange={(event) => onChange(event.target.value)}
+    />
+  )
 }

@@ -28,6 +28,7 @@ from grampus.api.schemas.workflows.sources import OriginAnswer
 from grampus.api.schemas.workflows.workflows import WorkflowAnswer
 from grampus.domain.airflow.dates import Dates, to_ms
 from grampus.domain.cluster.lease import KEEP
+from grampus.domain.definition.polling import is_between_looks
 from grampus.domain.run import RunState
 from grampus.domain.schedules.schedule import is_time_zone
 from grampus.domain.secrets.named_values import hide_values
@@ -160,6 +161,7 @@ def task_answer(view: TaskView) -> TaskAnswer:
         if view.elements is None
         else ElementCountsAnswer(**msgspec.structs.asdict(view.elements)),
         sub_run=view.sub_run or None,
+        not_yet=is_between_looks(view.state, view.reason),
     )
 
 

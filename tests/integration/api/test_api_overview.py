@@ -60,6 +60,8 @@ def test_the_overview_shows_what_fails_and_what_waits(
         assert shown.pop("has_drafts") is False
         assert shown.pop("why_unshared") == ""
         assert shown.pop("team") == ""
+        origin = [shown.pop(name) for name in ("by", "event", "topic", "is_replica")]
+        assert origin == ["", None, "", False]
         details = [shown.pop(name) for name in ("datasets", "private_datasets", "undone_writes")]
         assert details == [[], False, False]
         assert hello["failing"] == {

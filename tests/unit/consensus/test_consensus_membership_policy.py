@@ -213,7 +213,7 @@ def test_servers_with_problems_with_logs_are_named() -> None:
 
 
 def test_a_doubted_clock_is_named_with_what_to_type() -> None:
-    assert advice_on_clock("") == []
+    assert advice_on_clock("") == {}
     (text,) = advice_on_clock("the clock is 3h behind")
     assert text.startswith("Schedules are held back: the clock is 3h behind. ")
     assert text.endswith("grampus schedule trust-clock")

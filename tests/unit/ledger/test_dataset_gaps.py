@@ -109,7 +109,10 @@ class Loaded(TableSite):
         return self
 
     def commands(self):
-        return [gap.command.removeprefix("grampus backfill start load ") for gap in listed(self)]
+        gaps = listed(self)
+        for gap in gaps:
+            assert (gap.backfill or ()) == tuple(gap.command.split()[3::2])
+        return [gap.command.removeprefix("grampus backfill start load ") for gap in gaps]
 
 
 def test_the_graph_has_the_gaps_until_they_are_loaded():
@@ -162,7 +165,7 @@ def test_an_hour_is_missing_unless_the_clocks_have_skipped_it(tz, commands):
 def test_roles_hide_the_schedule_but_not_the_dates():
     site = Loaded().load(1, 4)
     site.play("load", site.tick(2), {})
-    assert listed(site, Visible(("sales",))) == [("2026-03-03", "2026-03-03", "")]
+    assert listed(site, Visible(("sales",))) == [("2026-03-03", "2026-03-03", "", None)]
     assert listed(site, Visible(("load",))) == []
 
 

@@ -78,6 +78,10 @@ class ClusterAnswer(Answer):
         " unknown."
     )
     advice: list[str]
+    advice_kinds: dict[str, str] = Field(
+        default_factory=dict,
+        description="The items of `advice` that repeat a condition, each with its `kind`.",
+    )
     growth_advice: str = Field("", description="The item of `advice` on adding a second server.")
     is_node: bool = Field(False, description="True for the single node of `grampus up`.")
     needs_key_backup: bool = Field(

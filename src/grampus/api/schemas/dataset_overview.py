@@ -26,6 +26,9 @@ class DatasetGap(Answer):
     first: str = Field(examples=["2026-03-01"])
     last: str
     command: str = Field(description="The backfill that loads it, or empty if you can see none.")
+    backfill: tuple[str, str, str] | None = Field(
+        description="The schedule of that backfill, and its first and last run date."
+    )
 
 
 class DatasetGaps(Answer):

@@ -15,6 +15,7 @@ from rich.text import Text
 from grampus.cli.output import escape, short_duration, truncate
 from grampus.cli.run.progress import FAILED, Watched, WatchedTask
 from grampus.clock import Clock
+from grampus.domain.definition.polling import is_between_looks
 from grampus.domain.run import FINAL_TASK, TaskState
 
 _STYLE = {
@@ -175,7 +176,7 @@ class LiveView:
         text.append(f"{task.state:<15}", style)
         if task.started is not None:
             text.append(f" {short_duration((task.ended or now) - task.started):>6}")
-        is_looking = _is_looking(task)
+        is_looking = is_between_looks(task.state, task.reason)
         if (task.tries > 1 or task.state == TaskState.RETRYING) and not is_looking:
             text.append(f"  attempt {task.tries} of {task.max_attempts}")
         if task.state == TaskState.RETRYING and task.due is not None and not is_looking:
@@ -208,14 +209,10 @@ def depths(tasks: Sequence[WatchedTask]) -> dict[str, int]:
     return found
 
 
-def _is_looking(task: WatchedTask) -> bool:
-    """Returns True if the task repeats because it waits for something that does not exist yet,
-    which is not an error."""
-    return task.state == TaskState.RETRYING and task.reason.startswith("not yet")
-
-
 def _errors(task: WatchedTask) -> list[str]:
-    if _is_looking(task) or (task.state not in FAILED and task.state != TaskState.RETRYING):
+    if is_between_looks(task.state, task.reason) or (
+        task.state not in FAILED and task.state != TaskState.RETRYING
+    ):
         return []
     return [x for x in (task.error or task.reason).splitlines() if x.strip()][-MAX_ERROR_LINES:]
 

@@ -86,13 +86,20 @@ def lasting_conditions(
             yield Unknown("clock_skew", name)
 
 
+def condition_advice(view: ClusterView) -> dict[str, str]:
+    """Returns the conditions as sentences, each with its kind."""
+    return {
+        f"{_capitalize(each.cause)}. {_capitalize(each.remedy)}": each.kind
+        for each in server_conditions(view)
+    }
+
+
 def advice(view: ClusterView) -> list[str]:
     """Returns the conditions as sentences, followed by remarks that are worth no alert."""
     conditions = server_conditions(view)
-    sentences = [f"{_capitalize(each.cause)}. {_capitalize(each.remedy)}" for each in conditions]
     explained = {each.subject for each in conditions if each.kind not in ("low_disk", "clock_skew")}
     rest = [row for row in view.rows if row.name not in explained]
-    return sentences + advice_on_members(rest, view.voters, view.can_lose)
+    return [*condition_advice(view), *advice_on_members(rest, view.voters, view.can_lose)]
 
 
 def election_conditions(count: int) -> Iterator[Condition]:

@@ -17,7 +17,7 @@ from grampus.consensus.interfaces import Stopped
 from grampus.consensus.members import MemberChange
 from grampus.consensus.membership.apply_version import KnownVersions, common_version, held_back
 from grampus.consensus.membership.completeness import with_files
-from grampus.consensus.membership.conditions import ClusterView, advice
+from grampus.consensus.membership.conditions import ClusterView, advice, condition_advice
 from grampus.consensus.membership.file_guard import StoredFiles, require_dispensable
 from grampus.consensus.membership.policy import (
     LEARNER,
@@ -503,7 +503,7 @@ class MembershipController:
         todo = self._more_advice() + advice(view)
         todo += advice_on_logs(rows, self._load)
         todo += advice_on_streams(rows, self._load)
-        todo += advice_on_clock(self._doubt() if replica.is_leader else "")
+        clock = advice_on_clock(self._doubt() if replica.is_leader else "")
         return ClusterStatus(
             cluster=self._cluster,
             history=self._history,
@@ -515,7 +515,8 @@ class MembershipController:
             applied=replica.applied_index,
             members=rows,
             can_lose=view.can_lose,
-            advice=(*todo, *advice_on_version(rows, version, held)),
+            advice=(*todo, *clock, *advice_on_version(rows, version, held)),
+            advice_kinds=condition_advice(view) | clock,
             growth_advice=GROWTH_ADVICE if len(rows) == 1 else "",
             apply_version=version,
             held_back=held,

@@ -99,6 +99,8 @@ class ClusterStatus(Struct, frozen=True):
     lost_files: int | None = None
     #: The sentence of `advice` on adding a second server, or "".
     growth_advice: str = ""
+    #: The sentences of `advice` that repeat a health condition, each with its kind.
+    advice_kinds: dict[str, str] = {}
     #: True for the single node of `grampus up`.
     is_node: bool = False
 
@@ -261,15 +263,14 @@ def advice_on_streams(
     ]
 
 
-def advice_on_clock(doubt: str) -> list[str]:
-    """Returns a sentence for users while schedules are held back because of the leader's clock.
-    `doubt` is the reason, or ""."""
-    if not doubt:
-        return []
-    return [
+def advice_on_clock(doubt: str) -> dict[str, str]:
+    """Returns a sentence, with its kind of condition, while schedules are held back because of the
+    leader's clock. `doubt` is the reason, or ""."""
+    text = (
         f"Schedules are held back: {doubt}. Set the clock of the leader; or, if it is right:"
         " grampus schedule trust-clock"
-    ]
+    )
+    return {text: "clock_held"} if doubt else {}
 
 
 def advice_on_version(

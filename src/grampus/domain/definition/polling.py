@@ -5,12 +5,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from grampus.domain.run import TaskState
 from grampus.domain.scalars.duration import UNITS
 from grampus.domain.workflow import Task, Wait
 
 #: The exit code by which an attempt reports that the condition is not met yet: EX_TEMPFAIL of
 #: sysexits.h.
 NOT_YET_EXIT = 75
+#: Begins the stored reason of a task between two looks.
+NOT_YET = "not yet"
 #: Time limit of a task without `timeout`.
 DEFAULT_LIMIT_MS = UNITS["d"]
 
@@ -62,3 +65,8 @@ def describe_wait(task: Task) -> str:
 def looking_limit(task: Task) -> int:
     """Returns the time limit of a task in ms. It applies to all looks together."""
     return DEFAULT_LIMIT_MS if task.timeout is None else task.timeout
+
+
+def is_between_looks(state: TaskState, reason: str) -> bool:
+    """Returns True if a task repeats because its condition isn't met yet, which is no failure."""
+    return state == TaskState.RETRYING and reason.startswith(NOT_YET)

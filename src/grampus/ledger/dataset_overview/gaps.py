@@ -47,6 +47,8 @@ class Gap(NamedTuple):
     last: str
     #: The command that loads it, or "" if the caller can see no schedule that does.
     command: str
+    #: The schedule of that command, and its first and last run date.
+    backfill: tuple[str, str, str] | None
 
 
 class Gaps(NamedTuple):
@@ -143,8 +145,9 @@ def _find_missing(
 
     newest = []
     for gap in join_gaps(timeline, missing)[-MAX_LISTED:]:
-        command = ""
+        command, backfill = "", None
         if loads and visible.has(workflow_of(schedule)) and (dates := loads.backfill_range(gap)):
             command = f"grampus backfill start {schedule} --from {dates[0]} --to {dates[1]}"
-        newest.append(Gap(text_of(unit, gap[0]), text_of(unit, gap[-1]), command))
+            backfill = (schedule, dates[0], dates[1])
+        newest.append(Gap(text_of(unit, gap[0]), text_of(unit, gap[-1]), command, backfill))
     return Gaps(unit, missing, newest[::-1], loader) if missing else None

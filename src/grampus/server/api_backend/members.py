@@ -115,6 +115,7 @@ class StandaloneCluster:
             lost_files=self._files.lost,
             apply_version=version,
             advice=(_GROWTH_ADVICE, *advice_on_clock(self._doubt())),
+            advice_kinds=advice_on_clock(self._doubt()),
             growth_advice=_GROWTH_ADVICE,
             is_node=True,
         )

@@ -41,6 +41,7 @@ from grampus.ledger.runs.commands import CancelRun, DeleteRun
 from grampus.ledger.runs.element_deletion import trim_run
 from grampus.ledger.runs.flow_commands import EndCleanup
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.run_status import read_submission
 from grampus.ledger.runs.queries.work.elements import has_elements
 from grampus.ledger.runs.views import RunView, WorkflowView
 from grampus.ledger.services.queries.interpreters import read_interpreter
@@ -176,7 +177,12 @@ def _read_run(
     uses = read_uses(queries, run)
     view = queries.run(run)
     graph = None if view is None else queries.graph(view.workflow, view.version)
+    submission = read_submission(queries.database, run)
     return view, {
+        "by": submission.by,
+        "event": submission.event,
+        "topic": submission.topic,
+        "is_replica": graph is not None and bool(graph.endpoints),
         "why_unshared": "" if graph is None else graph.workflow.why_unshared,
         "may_have_models": may_have_descendants(queries, run, visible),
         "datasets": [DatasetUseAnswer.of(use) for use in uses],

@@ -79,14 +79,14 @@ _STARTS = responses(*WRITES, "not-found", "conflict")
 
 
 def _answer(view: InterpreterView) -> InterpreterAnswer:
-    setup, reason = view.setup, view.reason
-    if reason.startswith("ran out of memory"):
-        # The worker's advice is about the fields of a workflow.
-        reason = f"{reason.partition(';')[0]}; choose more under Kernel > Kernel Settings…"
+    setup = view.setup
     return InterpreterAnswer.of(
-        view, folder=setup.folder, person=setup.person, memory=setup.memory, reason=reason,
+        view,
+        folder=setup.folder,
+        person=setup.person,
+        memory=setup.memory,
         gpu=setup.gpu / WHOLE_GPU,
-    )  # fmt: skip
+    )
 
 
 async def _setup(

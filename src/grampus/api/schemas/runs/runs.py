@@ -273,6 +273,10 @@ class RunAnswer(Answer):
 
 
 class RunDetails(RunAnswer):
+    by: str = Field(description="The user who started it; empty if there is none.")
+    event: int | None = Field(description="The published event that started it, or null.")
+    topic: str = Field(description="The topic of that event.")
+    is_replica: bool = Field(description="True for a replica of a service, and for a kernel.")
     may_have_models: bool = Field(
         description="False if `GET /lineage` has no model versions from this run to show you."
     )

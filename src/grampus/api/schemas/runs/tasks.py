@@ -126,6 +126,7 @@ class TaskAnswer(Answer):
     after: list[str]
     state: TaskState
     reason: str = Field(description="Why the task waits, or why it ended in this state.")
+    not_yet: bool = Field(description="True if it repeats because its condition isn't met yet.")
     due: Time | None = Field(description="Earliest time of the first or next try.")
     started: Time | None
     ended: Time | None

@@ -8,7 +8,13 @@ task is TIMED_OUT, whatever its attempt does after that.
 
 from __future__ import annotations
 
-from grampus.domain.definition.polling import NOT_YET_EXIT, last_chance, looking_limit, next_look
+from grampus.domain.definition.polling import (
+    NOT_YET,
+    NOT_YET_EXIT,
+    last_chance,
+    looking_limit,
+    next_look,
+)
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.run import AttemptState, RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
@@ -90,7 +96,7 @@ def end_look(
             due = min(max(at, wanted), look.due)
         make_ready(
             tx, at, row, graph, index, TaskState.RUNNING, attempt=attempt + 1, due=due,
-            state=TaskState.RETRYING, reason=f"not yet: {seen}" if seen else "not yet",
+            state=TaskState.RETRYING, reason=f"{NOT_YET}: {seen}" if seen else NOT_YET,
             not_yet=True, keep=not look.seen,
         )  # fmt: skip
     return True

@@ -73,20 +73,25 @@ def read_run_status(db: Database, graphs: GraphCache, view: RunView, task: str |
     )  # fmt: skip
 
 
-class _Origin(Struct):
+class Submission(Struct):
     """Fields of the event `run.submitted`."""
 
+    by: str = ""
     event: int | None = None
     topic: str = ""
 
 
-def _event(db: Database, view: RunView) -> tuple[int, str] | None:
-    """Returns the published event that started the run, with its topic, or None."""
+def read_submission(db: Database, run: str) -> Submission:
+    """Returns the user or the published event that started the run."""
     data = db.value(
         "SELECT data FROM event WHERE run = ? AND kind = 'run.submitted' ORDER BY revision LIMIT 1",
-        (view.id,),
+        (run,),
     )
-    origin = _Origin() if data is None else msgspec.json.decode(data, type=_Origin)
+    return Submission() if data is None else msgspec.json.decode(data, type=Submission)
+
+
+def _event(db: Database, view: RunView) -> tuple[int, str] | None:
+    origin = read_submission(db, view.id)
     return None if origin.event is None else (origin.event, origin.topic)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from grampus.domain.resources.booking import WHOLE_GPU, gpu_share, is_enforced
+from grampus.domain.workbench import is_interpreter
 from grampus.domain.workflow import Serve, Task
 from grampus.protocol import Invocation
 from grampus.worker.core.journal_state import BookedRecord
@@ -18,7 +19,9 @@ def limits_of(task: Task, invocation: Invocation) -> Limits:
     if not is_enforced(task):
         return Limits(stall=stall, defers_stall=defers_stall)
     memory, most = invocation.memory or task.resources.memory, task.resources.max_memory
-    if not most:
+    if is_interpreter(invocation.workflow):
+        advice = "choose more under Kernel > Kernel Settings…"
+    elif not most:
         advice = "raise resources.memory" + (", or set max_memory" if task.endpoint is None else "")
     else:
         advice = "raise resources.max_memory" if memory >= most else ""
