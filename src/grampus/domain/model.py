@@ -142,15 +142,6 @@ class Manifest(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
         return tuple(file for file in self.files if file.path != STRICT_MARK)
 
     @property
-    def says_inputs(self) -> bool:
-        """True if a replica can test the model before it gets requests. Estimators and ONNX files
-        contain a description of their inputs."""
-        if self.example or self.format not in (ModelFormat.CALLABLE, ModelFormat.MLFLOW):
-            return True
-        inputs = () if self.signature is None else self.signature.inputs
-        return bool(inputs) and all(each.shape and -1 not in each.shape[1:] for each in inputs)
-
-    @property
     def size(self) -> int:
         """The size of all files in bytes."""
         return sum(file.size for file in self.files)

@@ -43,19 +43,6 @@ class RepeatedRead(Generic[T]):
         return answer
 
 
-def despite_elections(request: Callable[[], T]) -> T:
-    """Repeats a request while no server answers, for up to RECONNECT_TIMEOUT_MS."""
-    clock = SystemClock()
-    end = clock.ticks() + RECONNECT_TIMEOUT_MS
-    while True:
-        try:
-            return request()
-        except ServerUnreachable:
-            if clock.ticks() > end:
-                raise
-        time.sleep(MAX_INTERVAL_MS / 1000)
-
-
 def wait_for_end(
     get_run: Callable[[str, int], Run], run: str, timeout: float | None, clock: Clock
 ) -> Run:
