@@ -9,7 +9,6 @@ import { TaskCounts } from "../parts/task_counts"
 import { count } from "../parts/text"
 import { backfillRunsPath, href } from "../routes/hash"
 import { State } from "../states/mark"
-import { word } from "../states/states"
 import { localTime } from "../workflow/facts"
 import "./backfills.css"
 
@@ -95,15 +94,8 @@ function Row({ backfill }: { backfill: Backfill }) {
         </p>
       </div>
       <div className="backfill-state">
-        {/* As "paused by user". */}
-        {reason.startsWith(word(state)) ? (
-          <State state={state} text={reason} />
-        ) : (
-          <State state={state} />
-        )}
-        {reason && !isWaiting && !reason.startsWith(word(state)) && (
-          <span className="quiet">{reason}</span>
-        )}
+        <State state={state} />
+        {reason && !isWaiting && <span className="quiet">{reason}</span>}
         {backfill.failed > 0 && (
           <a className="text" href={href(`${backfillRunsPath(id)}&state=failed`)}>
             {count(backfill.failed, "run")} failed
