@@ -506,3 +506,17 @@ def test_a_failure_in_a_cluster_names_its_worker(capsys: pytest.CaptureFixture[s
     ended = run(RunState.FAILED, failure=Failure(task="a", worker="w1"))
     print_summary(client, ended)  # type: ignore[arg-type]
     assert capsys.readouterr().err.count("worker:   w1") == 1
+
+
+@pytest.mark.parametrize(
+    ("state", "reason", "is_error"),
+    [
+        ("RETRYING", "not yet: no file", False),
+        ("RETRYING", "exit code 3", True),
+        ("FAILED", "not yet: no file", True),
+    ],
+)
+def test_only_a_task_between_two_looks_has_no_error(state, reason, is_error) -> None:
+    watched = Watched(run(), [task("a", state=state, reason=reason, due=T0)])
+    lines = [text.plain.strip() for text in LiveView(watched, FixedClock(2)).lines(80, 24)]
+    assert (reason in lines) == is_error
