@@ -1,6 +1,5 @@
 """The wrapped calls of an engine, with a stand-in for Ray. `tests/engines` has the real ones."""
 
-import json
 import os
 import subprocess
 import sys
@@ -9,7 +8,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from grampus.domain.tracking.metric_lines import LOSS_FIELD
 from grampus.tasks.engines.adapting import FOLDER_VARIABLE, adapt_calls, command_variables
 
 
@@ -87,9 +85,7 @@ def test_several_nodes_keep_checkpoints_in_the_shared_folder(ray, monkeypatch, s
     assert constants.DEFAULT_STORAGE_PATH == "/home"
 
 
-def test_a_trial_that_cannot_reach_its_storage_fails_the_task(ray, monkeypatch, tmp_path):
-    monkeypatch.setenv("GRAMPUS_METRICS", str(tmp_path / "stream"))
-
+def test_a_trial_that_cannot_reach_its_storage_gives_a_warning(ray, monkeypatch, capsys):
     class StorageContext:
         storage_fs_path = "/tmp/trials"
 
@@ -100,7 +96,7 @@ def test_a_trial_that_cannot_reach_its_storage_fails_the_task(ray, monkeypatch, 
     monkeypatch.setitem(sys.modules, "ray.train._internal.storage", module)
     with adapt_calls("ray"), pytest.raises(RuntimeError, match="unreachable"):
         StorageContext()._check_validation_file()
-    assert "can't reach /tmp/trials" in json.loads((tmp_path / "stream").read_text())[LOSS_FIELD]
+    assert "can't reach /tmp/trials" in capsys.readouterr().err
 
 
 def test_a_command_is_adapted_and_keeps_its_own_sitecustomize(ray, monkeypatch, tmp_path):

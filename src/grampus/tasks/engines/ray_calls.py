@@ -11,7 +11,7 @@ from types import ModuleType
 from typing import Any
 
 from grampus.tasks.engines.adapting import Patches, drop_arguments, enter_subfolder, find_subfolder
-from grampus.tasks.reports.run_warnings import report_loss, warn
+from grampus.tasks.reports.run_warnings import warn
 
 #: The address of the cluster's own job API, if the dashboard is on.
 JOBS_VARIABLE = "_GRAMPUS_RAY_JOBS"
@@ -56,7 +56,7 @@ def _check_storage(check: Callable[[Any], None], context: Any) -> None:
     try:
         check(context)
     except RuntimeError:
-        report_loss(
+        warn(
             f"trials on other members can't reach {context.storage_fs_path}, so they fail, and Tune"
             " chooses among the rest. Remove `storage_path`, or set it to a bucket or to an"
             " absolute path in the task's folder"
