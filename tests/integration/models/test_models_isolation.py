@@ -227,6 +227,10 @@ def test_the_model_shares_the_callers_surroundings(model, tmp_path, monkeypatch,
         assert capsys.readouterr() == ("é" * count + "\n", "raw")
     with pytest.warns(FutureWarning, match="soon"):
         ask(model, "warnings.warn('soon', FutureWarning)")
+    made = "estimator_name='a', current_sklearn_version='1', original_sklearn_version='0.1'"
+    kind = "importlib.import_module('sklearn.exceptions').InconsistentVersionWarning"
+    with pytest.warns(UserWarning, match="from version 0.1"):  # Its class takes no message.
+        ask(model, f"warnings.warn({kind}({made}))")
     assert ask(model, "__import__('grampus').__file__") == sys.modules["grampus"].__file__
     assert model.input_names(["id", "code"]) == ["code"]
 

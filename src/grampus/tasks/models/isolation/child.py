@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import io
 import logging
 import os
@@ -137,8 +138,14 @@ class _Calls:
     def _keep_warning(
         self, text: object, kind: type[Warning], file: str, line: int, *_: Any
     ) -> None:
-        self._notices.append(Notice(str(text), kind, file, line))
+        # The caller makes it again from its text, which a class with its own constructor can't do.
+        plain = next(each for each in kind.__mro__ if _takes_text(each))
+        self._notices.append(Notice(str(text), plain, file, line))
 
     def _take_notices(self) -> list[Notice]:
         taken, self._notices = self._notices, deque(maxlen=_MAX_NOTICES)
         return [*taken]
+
+
+def _takes_text(kind: type) -> bool:
+    return issubclass(kind, Warning) and not inspect.isfunction(kind.__init__)
