@@ -97,6 +97,14 @@ def test_a_task_fails_if_a_later_one_would_get_the_published_copy_of_its_file(ru
     assert not run(body).warnings
     ended = run(f"shell('echo 2 >> stale.csv; echo 22 > etl.log')\n{body}", "FAILED")
     assert "changed its copy of etl.log, stale.csv, but later tasks get" in ended.reason
+    (tmp_path / "in").mkdir()
+    (tmp_path / "in/bad.csv").write_text("1\n")
+    removing = "shell('rm -r in; mv stale.csv old.csv'{})\nshell('rm final.csv')"
+    ended = run(removing.format(""), "FAILED")
+    assert "deleted its copy of in/bad.csv, stale.csv, but later tasks get" in ended.reason
+    assert not run(removing.format(", scratch=['in', 'stale.csv']")).warnings
+    top = "import os\n@task\ndef remove(earlier): os.remove('in/bad.csv')\n"
+    assert "deleted its copy of in/bad.csv" in run("show(remove(show(1)))", "FAILED", top).reason
 
 
 DRAWING = """

@@ -96,6 +96,22 @@ def written_files(
                     yield folder + path
 
 
+def deleted_files(
+    folder: str, source: str, skipped: Collection[str], touched: Collection[str] | None
+) -> Iterator[str]:
+    """Yields the relative paths of the files that a copy of `source` has lost. The other arguments
+    are as for `written_files`."""
+    places = ("",) if touched is None else tuple(f"{path}/" for path in touched)
+    for parent, names, files in os.walk(source):
+        if os.path.basename(parent) == _CACHE or parent[len(source) + 1 :] in skipped:
+            names.clear()
+            continue
+        for name in files:
+            path = f"{parent[len(source) :]}/{name}"
+            if f"{path}/".startswith(places) and not os.path.lexists(folder + path):
+                yield path[1:]
+
+
 def copy(source: str, target: str) -> None:
     """Copies a tree to the new folder `target`. Raises TreeModified, OSError."""
     try:

@@ -37,7 +37,7 @@ from grampus.tasks.tracking.file_archive import MAX_FILES, Extra, LeftOut, Packe
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.core.journal_state import FolderRecord
 from grampus.worker.disk.owner import Disk
-from grampus.worker.process.file_tree import written_files
+from grampus.worker.process.file_tree import deleted_files, written_files
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import retry_delays
@@ -233,7 +233,7 @@ class FileKeeper:
         return replace(read, warnings=(*warnings, *read.warnings))
 
     def _changes_to_sent_files(self, packed: Packed) -> list[str]:
-        """Describes the unlisted files of which later tasks would read the old content."""
+        """Describes the changes to unlisted files that later tasks would miss."""
         invocation, source = self._staged.invocation, self._staged.source
         if invocation is None or not (source and invocation.has_later_readers):
             return []
@@ -243,11 +243,26 @@ class FileKeeper:
                 if path in unlisted and outdates(path, f"{source}/{name}"):
                     changed.append(name)
         if not changed:
-            return []
+            return self._deletions_of_sent_files()
         return [
             f"it changed its copy of {name_by_folder(changed, self._mask)}, but later tasks get"
             " what you published. Pass such a file on, as a returned Path or with `files`. If no"
             " task reads it, list it in `scratch` or `files`, or leave it out with `exclude`"
+        ]
+
+    def _deletions_of_sent_files(self) -> list[str]:
+        folder, staged = self._folder, self._staged
+        is_lent = staged.process is not None and staged.process.is_shared
+        if is_lent or not os.path.isdir(folder.path):  # A reused process may still have its copy.
+            return []
+        found = deleted_files(folder.path, staged.source, folder.datasets, staged.touched)
+        names = sorted(islice(found, _MAX_WRITTEN_FILES))
+        if not (deleted := without_scratch(staged.source, folder.scratch, names)):
+            return []
+        return [
+            f"it deleted its copy of {name_by_folder(deleted, self._mask)}, but later tasks get"
+            " what you published. Keep files that come and go in a dataset. If that does no harm,"
+            " list it in `scratch`, or leave it out with `exclude`"
         ]
 
     def _may_defer(self) -> bool:
