@@ -69,17 +69,18 @@ def alias(name: str, alias: str, version: int | str, *, if_version: int | None =
         registry.alias(name, alias, version, if_version=if_version)
 
 
-def load(model: str) -> LoadedModel:
+def load(model: str, *, check_packages: bool = True) -> LoadedModel:
     """Loads a model, such as `delay@prod`, on this machine.
 
         delay = models.load("delay@prod")
         delay.predict({"X": rows})
 
     The model's packages must be installed here. A version with its own code runs in a child
-    process, so its modules never mix with yours or with another version's.
+    process, so its modules never mix with yours or with another version's. A version that was
+    made with another release of pandas or scikit-learn needs `check_packages=False`.
     """
     with _registry() as registry:
-        return registry.load(model)
+        return registry.load(model, check_packages=check_packages)
 
 
 def update(

@@ -1,6 +1,7 @@
 """Incremental updates are compared with the best score since a version was added or accepted."""
 
 import sys
+from importlib.metadata import version as version_of
 from pathlib import Path
 
 import numpy as np
@@ -130,3 +131,27 @@ def test_load_and_update_refuse_a_module_that_is_not_stored(models, monkeypatch)
         models.load("m")
     with pytest.raises(Refused, match="imports 'scored', which isn't stored"):
         models.update("m", np.ones((1, 1)), np.ones(1), unchecked=True)
+
+
+@pytest.mark.parametrize(
+    ("pin", "is_refused"),
+    [
+        ("pandas==1.5.3", True),
+        (f"pandas=={version_of('pandas').partition('.')[0]}.99.0", False),
+        ("scikit_learn==1.0.2", True),
+        (f"scikit-learn=={version_of('scikit-learn')}", False),
+        ("pandas>=1", False),
+        ("urllib3==1.0", False),
+    ],
+)
+def test_load_refuses_packages_that_change_answers(models, monkeypatch, capsys, pin, is_refused):
+    Path("twice.py").write_text("def predict(x): return x * 2")
+    models.add("m", "twice:predict", requires=[pin], alias="prod")
+    if is_refused:
+        with pytest.raises(Refused, match=r"was made with .* check_packages=False"):
+            models.load("m@prod")
+    loaded = models.load("m@prod", check_packages=not is_refused)
+    assert loaded.predict({"x": np.ones(1)})["predict"] == [2]
+    monkeypatch.setenv("GRAMPUS_GUARDED", "false")
+    models.load("m@prod")
+    assert ("was made with" in capsys.readouterr().err) == is_refused

@@ -6,9 +6,25 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from grampus.domain.model import Manifest, ModelFormat
+from grampus.sdk.models.formats.model_packages import find_other_release
 from grampus.tasks.models.model import Model
 from grampus.tasks.models.tensors import Array, as_input, with_keys_as_outputs
+from grampus.tasks.reports.run_warnings import refuse
 from grampus.tasks.wrong_input import WrongInput
+
+
+def refuse_other_releases(manifest: Manifest) -> None:
+    """Raises TaskFailure if the packages here could change the model's answers."""
+    if manifest.format in (ModelFormat.ONNX, ModelFormat.HUGGINGFACE):
+        return
+    if other := find_other_release(manifest.requires):
+        pin, here = other
+        refuse(
+            f"it was made with {pin}, but this Python has {here}, so it may answer differently."
+            f" Install {pin}, or add that to your task's `requires`. Services and `model score`"
+            " install it for you. To load the model anyway, pass check_packages=False"
+        )
 
 
 class LoadedModel:

@@ -356,7 +356,7 @@ class Models:
         write_files(self._transport, found, Path(folder), on_progress)
         return found
 
-    def load(self, model: str) -> LoadedModel:
+    def load(self, model: str, *, check_packages: bool = True) -> LoadedModel:
         """Loads a model on this machine.
 
             delay = client.models.load("delay@prod")
@@ -366,6 +366,9 @@ class Models:
         A version with its own code runs in a child process, so its modules never mix with yours or
         with another version's. The files stay in a temporary folder while you use the model.
 
+        - `check_packages`: with False, it also loads a version that was made with another release
+          of pandas or scikit-learn, and so may answer differently here.
+
         Raises Refused if the model can't be loaded, or if the alias points to a version that a
         service rejected or rolled back.
         """
@@ -373,7 +376,7 @@ class Models:
         from grampus.tasks.installer.extras import needs_extra
 
         with needs_extra("models.load", "serving"):
-            from grampus.sdk.models.loaded import LoadedModel
+            from grampus.sdk.models.loaded import LoadedModel, refuse_other_releases
             from grampus.tasks.models.isolation.isolated_model import open_isolated
 
         found = self.resolve(model)
@@ -382,6 +385,8 @@ class Models:
             manifest = write_files(self._transport, found, folder / "files", IGNORE)
             (folder / "manifest.json").write_bytes(manifest.content())
             self._refuse_unstored(folder)
+            if check_packages:
+                refuse_other_releases(manifest)
             opened = LoadedModel(open_isolated(folder))
         except BaseException as error:
             shutil.rmtree(folder, ignore_errors=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from functools import cache
 
 from grampus.domain.definition.canonical_forms import canonical_name
@@ -16,7 +17,11 @@ _WELL_KNOWN = frozenset(
     "cloudpickle joblib lightgbm mlflow narwhals numpy pandas pyarrow scipy sklearn skops"
     " threadpoolctl torch xgboost".split()
 )
+#: How many numbers of a version have to be equal for a model to answer as it did. These packages
+#: change defaults between such releases without an error.
+_DECISIVE = {"pandas": 1, "scikit-learn": 2}
 _NUMPY_1 = re.compile(r"numpy([^\w;][^;]*,)?((==|~=|<=?)1\.|<2(\.0)*(?![.\d]))")
+_PIN = re.compile(r"^[^;]*==\s*(\d[\w.*]*)")
 _NAME = re.compile(r"[A-Za-z0-9][\w.-]*")
 
 
@@ -60,6 +65,20 @@ def with_python(lines: Sequence[str], made_with: Sequence[str]) -> tuple[str, ..
     lines = with_working_pyarrow(lines)
     lent = [name for name in ("numpy", "pyarrow") if name not in map(_name, lines)]
     return canonical_lines([*lines, *found, *lent])
+
+
+def find_other_release(requires: Iterable[str]) -> tuple[str, str] | None:
+    """Returns a pin of a model with which it may answer differently here, and the version here."""
+    from importlib.metadata import PackageNotFoundError, version
+
+    for line in requires:
+        name, pinned = _name(line), _PIN.search(line)
+        if name in _DECISIVE and pinned:
+            with suppress(PackageNotFoundError):  # The model says so itself if it needs it.
+                here, count = version(name), _DECISIVE[name]
+                if here.split(".")[:count] != pinned[1].split(".")[:count]:
+                    return f"{name}=={pinned[1]}", here
+    return None
 
 
 def is_package(module: str, requires: Iterable[str]) -> bool:
