@@ -91,8 +91,9 @@ def test_the_small_examples(tmp_path, containment):
 
             run_example(client, "nightly.yaml", folder=str(work))
             code = (DOCS.parent / "examples/dashboard.py").read_text()
-            (work / "dashboard.py").write_text(code.replace("/tmp/grampus-nightly", str(work)))
-            reader.type("grampus service apply data/dashboard.py --wait")
+            (copy := work / "code/dashboard.py").parent.mkdir()
+            copy.write_text(code.replace("/tmp/grampus-nightly", str(work)))
+            reader.type("grampus service apply data/code/dashboard.py --wait")
             dashboard = client.service("dashboard")
             sales = httpx.get(f"{dashboard.url}sales.json", headers=dashboard.headers()).json()
             assert [row["shop"] for row in sales] == ["lyon", "paris"]
