@@ -123,3 +123,27 @@ def test_only_one_task_of_a_run_may_draw_from_the_seed_of_the_import(run):
     assert not run("first(); second(False)", top=DRAWING).warnings
     assert not run().warnings
     assert "same random numbers" in run("first(); second(True)", "FAILED", DRAWING).reason
+
+
+HOLDING = """
+import itertools, logging
+class Client:
+    def __init__(self, seed):
+        self.rng, self.ids, self.calls = random.Random(seed), itertools.count(), 0
+    def send(self):
+        self.calls += 1
+        logging.getLogger("client").debug("request %s", next(self.ids))
+        return self.rng.random()
+CLIENT, SAMPLER = Client(None), Client(0)
+@task
+def send(n): return CLIENT.send()
+@task
+def pick(n): return SAMPLER.send()
+"""
+
+
+@pytest.mark.rotates("dynamic")
+@both_kinds
+def test_a_generator_inside_a_global_fails_a_map_only_if_it_is_seeded(run):
+    assert not run("send.map([1, 2, 3]); pick(1)", top=HOLDING).warnings
+    assert "same random numbers" in run("pick.map([1, 2, 3])", "FAILED", HOLDING).reason

@@ -1,6 +1,7 @@
 """local() refuses each change that a worker would lose, and nothing else."""
 
 import decimal
+import json
 import random
 import sys
 from types import ModuleType
@@ -10,6 +11,7 @@ import pytest
 
 from grampus.domain.definition.retry_rule import Failure, covers
 from grampus.domain.required_version import required_apply_version
+from grampus.domain.tracking.metric_lines import DRAWN_FIELD
 from grampus.domain.values.later_use import LaterUse, encode_uses
 from grampus.domain.workflow import Retry
 from grampus.errors import InvalidInput, UsageError
@@ -17,6 +19,7 @@ from grampus.sdk.loading.load import load
 from grampus.sdk.publishing import final_form
 from grampus.tasks.changes.checks import Checks
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.signatures.annotations import unwrapped
 from tests.support.differential.lost_changes import (
     BOTH,
     DYNAMIC,
@@ -139,6 +142,135 @@ def test_a_change_counts_even_if_the_source_does_not_show_it(
     text = f"{RETURNED}@task\ndef first(): {first}\n@task\ndef second(): return str({second})\n"
     with decimal.localcontext():
         check(refusals_of(text + declare("flow", "first(); second()", dynamic)), expected)
+
+
+OBJECTS = """
+import collections
+class Stats:
+    def __init__(self):
+        self.total = 0
+        self.seen, self.keys, self.name, self._calls = [], set(), "a", 0
+        self.counts, self.model, self.clients = collections.defaultdict(int), None, [Count()]
+        self.inner = Lazy()
+        self.inner.size = 0
+    def record(self, x): self.seen.append(x); self._calls += 1
+    def add(self, x): self.keys.add(x); self.total += 1
+    def count(self, key, n): self.counts[key] += n
+    def train(self): self.model = Count()
+    def fetch(self): return self.clients[0].next()
+    def open(self): self.inner.size = 1
+    @property
+    def ready(self): return self.seen or self.record(1)
+@dataclass(slots=True)
+class Log:
+    rows: list
+    def note(self): self.rows.append(1)
+STATS, LOG = Stats(), Log([])
+"""
+
+
+@pytest.mark.parametrize("dynamic", [False, True])
+@pytest.mark.parametrize(
+    ("first", "second", "expected"),
+    [
+        ("STATS.record(1)", "len(STATS.seen)", "`first` changes `STATS.seen` and `second` uses it"),
+        ("Stats.record(STATS, 1)", "STATS.seen.count(1)", "`STATS.seen`"),
+        ("STATS.add(1)", "STATS.keys", "`STATS.keys`"),
+        ("STATS.add(1)", "STATS.total", "`STATS.total`"),
+        ("STATS.count('a', 1)", "STATS.counts['a']", "`STATS.counts`"),
+        ("STATS.train()", "STATS.model", "`STATS.model`"),
+        ("STATS.open()", "STATS.inner.size", "`STATS.inner`"),
+        ("LOG.note()", "LOG.rows", "`LOG.rows`"),
+        ("STATS.record(1)", "STATS.name, LOG.rows", ""),
+        ("STATS.record(1)", "STATS._calls", ""),
+        ("STATS.record(1)", "STATS.record(1), STATS.seen[-1]", ""),
+        ("STATS.record(1)", "STATS.ready, STATS.seen", ""),
+        ("STATS.record(1)", "STATS.seen.clear(), STATS.seen", ""),
+        ("STATS.add(1)", "STATS.add(1), STATS.keys", ""),
+        ("STATS.count('a', 0)", "sum(STATS.counts.values())", ""),
+        ("STATS.count('a', 1)", "STATS.counts['b']", ""),
+        ("STATS.fetch()", "[each.next() > 0 for each in STATS.clients]", ""),
+        ("STATS.open()", "STATS.inner.load(), STATS.inner.size", ""),
+    ],
+)
+def test_a_change_by_a_method_counts_if_a_later_task_only_reads_the_attribute(
+    refusals_of, first, second, expected, dynamic
+):
+    text = f"{OBJECTS}@task\ndef first(): {first}\n@task\ndef second(): return str([{second}])\n"
+    check(refusals_of(text + declare("flow", "first(); second()", dynamic)), expected)
+
+
+@pytest.mark.parametrize("dynamic", [False, True])
+@pytest.mark.parametrize(
+    ("value", "in_task", "body", "is_refused"),
+    [
+        ("itertools.count(1)", "next(IDS)", "new.map([1, 2])", True),
+        ("iter([1, 2])", "next(IDS)", "new(1); new(2)", True),
+        ("(n for n in range(9))", "next(IDS)", "new.map([1, 2])", True),
+        ("itertools.count(1)", "next(IDS)", "new(1)", False),
+        ("itertools.count(1)", "n > 2 and next(IDS)", "new.map([1, 2])", False),
+        ("itertools.count(1)", "global IDS; IDS = iter([1]); next(IDS)", "new.map([1, 2])", False),
+        ("itertools.cycle('ab')", "next(IDS)", "new.map([1, 2])", False),
+        ("Box(itertools.count(1))", "next(IDS.rows)", "new.map([1, 2])", False),
+    ],
+)
+def test_calls_do_not_share_an_iterator(refusals_of, value, in_task, body, is_refused, dynamic):
+    text = f"import itertools\nIDS = {value}\n@task\ndef new(n): {in_task}\n"
+    check(refusals_of(text + declare("flow", body, dynamic)), "its own copy of `IDS`" * is_refused)
+
+
+HOLDER = """
+import numpy as np, scipy.stats
+class Holder:
+    def __init__(self, rng): self.rng, self.twin = rng, random.Random(0)
+    def pick(self, count=1): return [self.rng.random() for _ in range(count)]
+    def pick_with(self, seed): self.rng.seed(seed); return self.pick()
+    def pick_anew(self): self.rng = random.Random(0); return self.pick()
+    def pick_twin(self): return self.twin.random()
+PROXY = {'__dict__': property(lambda self: exit('loaded'))}
+def normal(seed):
+    found = scipy.stats.norm()
+    found.random_state = seed
+    return found
+"""
+
+
+@pytest.mark.parametrize(
+    ("value", "in_task", "is_repeated"),
+    [
+        ("Holder(random.Random(0))", "H.pick(2000)", True),
+        ("Holder(np.random.RandomState(0))", "H.pick(2000)", True),
+        ("Holder(np.random.default_rng(0))", "H.pick()", True),
+        ("normal(0)", "H.rvs()", True),
+        ("{'a': random.Random(0)}", "H['a'].random()", True),
+        ("Holder(random.Random())", "H.pick()", False),
+        ("Holder(np.random.default_rng())", "H.pick()", False),
+        ("Holder(random.Random(0))", "H.pick(n)", False),
+        ("Holder(random.Random(0))", "H.pick() if n else H.pick_twin()", False),
+        ("Holder(random.Random(0))", "H.pick_anew()", False),
+        ("Holder(random.Random(0))", "H.pick_with(n)", False),
+        ("Holder(random.Random(0))", "H.twin", False),
+        ("Holder(type('Proxy', (), {'__module__': 'json', **PROXY})())", "H.twin", False),
+        ("random.seed(0) or random.choice", "random.seed(0); H('ab')", False),
+        ("Holder(np.random.RandomState(0))", "H.pick_with(n)", False),
+        ("Holder(random.Random(0))", "H.rng.seed(0); H.pick()", False),
+        ("normal(np.random.seed(0))", "np.random.seed(0); H.rvs()", False),
+    ],
+)
+def test_attempts_report_the_same_state_only_if_they_repeat_numbers(
+    refusals_of, tmp_path, monkeypatch, value, in_task, is_repeated
+):
+    text = f"{HOLDER}H = {value}\n@task\ndef sample(n): {in_task}\n"
+    path = write_project(tmp_path, text + declare("flow", "sample.map([0, 1])", False))
+    monkeypatch.setenv("GRAMPUS_METRICS", str(stream := tmp_path / "metrics"))
+    stream.touch()
+    for n in (0, 1):
+        with imported(path) as module:
+            uses = encode_uses(module.flow.trace().workflow.later_uses.get("sample", ()))
+            checks = Checks(uses, pytest.fail, has_worker=True)
+            checks.call(unwrapped(module.sample), (n,), {}, lambda result: result)
+    states = [x for line in stream.read_text().splitlines() for x in json.loads(line)[DRAWN_FIELD]]
+    assert (len(set(states)) < len(states)) == is_repeated
 
 
 @pytest.mark.parametrize("dynamic", [False, True])

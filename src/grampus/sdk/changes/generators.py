@@ -64,12 +64,17 @@ def seeded_draws(footprint: Footprint, inherited: set[str]) -> dict[object, Vari
     found: dict[object, Variable | str] = {
         name: name for name in sorted(inherited & library_draws(footprint))
     }
-    resets = footprint.writes + [each for each in footprint.methods if each.steps[-1] in _RESETS]
-    for variable in footprint.reads:
-        if is_generator(variable.value) and all(v.value is not variable.value for v in resets):
-            if _is_seeded(variable):
-                found[id(variable.value)] = variable._replace(steps=())
+    for variable in used_as_found(footprint):
+        if is_generator(variable.value) and _is_seeded(variable):
+            found[id(variable.value)] = variable
     return found
+
+
+def used_as_found(footprint: Footprint) -> list[Variable]:
+    """Returns the globals that the code reads, and neither writes nor seeds."""
+    resets = footprint.writes + [each for each in footprint.methods if each.steps[-1] in _RESETS]
+    found = {id(each.value): each._replace(steps=()) for each in footprint.reads}
+    return [each for each in found.values() if all(v.value is not each.value for v in resets)]
 
 
 def on_import(namespaces: Iterable[dict[str, Any]]) -> Footprint:

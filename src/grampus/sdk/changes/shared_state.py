@@ -26,6 +26,7 @@ from grampus.sdk.changes.generators import (
     library_seeds,
     on_import,
     seeded_draws,
+    used_as_found,
 )
 from grampus.sdk.changes.library_settings import lacks_setting, settings_of, uses_setting
 from grampus.sdk.changes.live_arguments import held_by_frames
@@ -34,10 +35,12 @@ from grampus.sdk.changes.source import function_tree, known_steps, path_of, writ
 from grampus.sdk.changes.unseen_writes import UnseenWrites
 from grampus.tasks.changes.arguments import SEED_ADVICE
 from grampus.tasks.changes.checks import OncePerTopic
+from grampus.tasks.changes.fingerprint import sequences_in
 from grampus.tasks.changes.objects import SCALARS, best_effort, is_record, walk
 from grampus.tasks.signatures.annotations import unwrapped
 
 _NOT_SHARED = "but tasks don't share variables"
+_SAME_ITEMS = "the same items. Pass each call its item as an argument"
 #: How many calls of each task are checked. In a dynamic run, each line has this limit.
 _MAX_CALLS = 20
 #: The global generators of libraries, each with its module and name.
@@ -64,6 +67,8 @@ class _Task:
         self.imported = on_import([top, *self.footprint.code.values()])
         self.seeds = inherited_seeds(self.footprint, self.imported)
         self.draws = seeded_draws(self.footprint, self.seeds)
+        others = (x for x in used_as_found(self.footprint) if id(x.value) not in self.draws)
+        self.sequences = [each for each in others if sequences_in(each.value)]
         self.unseen = UnseenWrites(self.name, self.footprint)
         self.inputs = _inputs_of(self.footprint)
         #: What each of its calls has to check, and the latest of these lists for each line.
@@ -175,8 +180,15 @@ class SharedState:
 
     def _check_unseen(self, task: _Task, uses: list[LaterUse], items: object) -> None:
         """Nothing suggests these changes, so they don't keep the tasks from sharing a process."""
+        is_repeated = type(items) is not list or len(items) > 1 or task.calls.total() > 1
+        for held in () if task.is_workflow else task.sequences:
+            # A generator is known to be seeded only once two attempts have found it in one state.
+            is_iterator = hasattr(type(held.value), "__next__")
+            what = _SAME_ITEMS if is_iterator else f"the same random numbers. {SEED_ADVICE}"
+            text = f"{task.name} advances its own copy of `{held.name}`, so other calls get {what}"
+            path = *_use_of(held, "").path, EACH, DRAWS if is_iterator and is_repeated else REPEATS
+            uses.append(LaterUse(path, (), text, False))
         if _NUMPY in task.seeds and "numpy" in sys.modules and not task.is_workflow:
-            is_repeated = type(items) is not list or len(items) > 1 or task.calls.total() > 1
             text = f"{task.name} draws from `{_NUMPY}`, which is seeded on import, so it gets the"
             text = f"{text} same random numbers as another call. {SEED_ADVICE}"
             check = DRAWS if is_repeated else REPEATS

@@ -125,7 +125,7 @@ def _watch_globals(
     uses: list[LaterUse], function: object, listening: ExitStack, reports_draws: bool
 ) -> Iterator[Any]:
     for use in uses:
-        if use.path[-1] != ENTRIES:
+        if use.path[3:] != (ENTRIES,):
             from grampus.tasks.changes.globals import WatchedGlobal
 
             yield WatchedGlobal(use, function, reports_draws)

@@ -7,14 +7,19 @@ are sampled, at the same places each time, and `unsampled.py` reads the rest mor
 
 from __future__ import annotations
 
+import gc
 import io
+import itertools
 import math
+import random
+import sys
 import zlib
 from collections import defaultdict, deque
 from collections.abc import Container, Iterable
 from contextlib import suppress
 from itertools import islice
 from pathlib import PurePath
+from types import FunctionType, GeneratorType, ModuleType
 from typing import Any
 
 from grampus.tasks.changes.objects import (
@@ -25,6 +30,7 @@ from grampus.tasks.changes.objects import (
     is_printed,
     is_record,
     lineage,
+    parts_of,
     without_empty,
 )
 from grampus.tasks.changes.unsampled import Unsampled
@@ -33,13 +39,13 @@ from grampus.tasks.changes.unsampled import Unsampled
 _MAX_OBJECTS, _MAX_BYTES, _SCALAR_BYTES = 20_000, 32 * 1024 * 1024, 100
 #: How many items of one collection are read: objects, scalars, and the columns of a table.
 _MAX_ITEMS, _MAX_SCALARS, _MAX_COLUMNS = 5_000, 100_000, 200
-_MIN_SAMPLE = 64
+_MIN_SAMPLE, _MAX_SEARCHED = 64, 300
 
 
 class Fingerprint:
-    def __init__(self, value: object, shares: int = 1, names: Container[str] = ()) -> None:
+    def __init__(self, value: object, shares: int = 1, names: Container[str] | None = ()) -> None:
         """`shares` is the number of checksums that share the limits. `names` are those in the
-        task's code."""
+        task's code. With None, objects count only by their class, because they may be clients."""
         self.checksum = 0
         #: The states of generators of random numbers are kept apart from everything else.
         self.generators: list[int] = []
@@ -167,6 +173,8 @@ class Fingerprint:
         if ("xarray", "Dataset") in kinds:  # Reading a variable may load it.
             return list(value.variables), value.attrs
         kind: Any = type(value)
+        if self._names is None:
+            return [kind.__name__]
         if is_record(kind):
             return [attributes_of(value)]
         state = _estimator_state(value) if hasattr(kind, "fit") else [kind.__name__]
@@ -197,6 +205,31 @@ def _named_attributes(value: object, names: Container[str]) -> dict[str, Any]:
         for name, each in found
         if name in names and not hasattr(getattr(kind, name, None), "__get__")
     }
+
+
+def sequences_in(top: object) -> list[object]:
+    """Returns an iterator itself, or the generators of random numbers inside a value. An iterator
+    inside one may only number the requests of a client."""
+    if type(top) in (itertools.count, GeneratorType) or hasattr(type(top), "__length_hint__"):
+        return [top]
+    found = [top]
+    for each in found:
+        if not issubclass(type(each), type | ModuleType | FunctionType):
+            with best_effort:  # `vars` would make a lazy proxy load its object.
+                parts = parts_of(each) or enumerate(gc.get_referents(each))
+                found += [part for _, part in islice(parts, (_MAX_SEARCHED - len(found)) // 2)]
+    # These two have checks of their own.
+    shared = vars(random)["_inst"], getattr(sys.modules.get("numpy.random.mtrand"), "_rand", None)
+    return [each for each in found if is_generator(each) and each not in shared]
+
+
+@best_effort
+def position_of(sequence: Any) -> object:
+    if type(sequence) is GeneratorType:
+        return getattr(sequence.gi_frame, "f_lasti", None)
+    if type(sequence) is itertools.count:
+        return repr(sequence)
+    return _state_of(sequence) if is_generator(sequence) else sequence.__length_hint__()
 
 
 def _state_of(generator: Any) -> object:
