@@ -13,7 +13,7 @@ import pytest
 
 from grampus.domain.model import Signature, Tensor
 from grampus.domain.workflow import Score
-from grampus.tasks.failure import TaskFailure
+from grampus.tasks.failure import TaskFailure, fail
 from grampus.tasks.models.model import Model
 from grampus.tasks.scoring.files import find_files
 from tests.support.zoo.entry import Entry
@@ -205,6 +205,34 @@ def test_what_spark_has_not_committed_is_left_out(score, capsys: pytest.CaptureF
         assert [file.result for file in find_files([pattern], "out")] == expected, pattern
     with pytest.raises(TaskFailure, match=r"no table matches in/\*/0: left out"):
         find_files(["in/*/0"], "out")
+
+
+def test_earlier_results_below_a_folder_are_no_input(score) -> None:
+    score({"a.csv": "carrier,seats\nAA,2\n", "day=1/b.csv": "carrier,seats\nAA,2\n"})
+    Path("out").rename("in/old")
+    Path("in/old/own.csv").touch()
+    inputs, results = ["a.csv", "day=1/b.csv", "old/own.csv"], ["a.csv", "day=1/b.csv", "own.csv"]
+    for pattern, expected in {
+        "in": inputs,
+        "in/*": inputs,
+        "in/**/*.csv": inputs,
+        "in/old": results,
+        "in/old/**/*.csv": results,
+        "in/old/a.csv": ["a.csv"],
+        "in/*/a.csv": ["old/a.csv"],
+    }.items():
+        notes = []
+        found = find_files([pattern], "out", notes.append, refuse=fail)
+        assert [file.result for file in found] == expected, pattern
+        assert bool(notes) == (pattern == "in/*")
+    for name in inputs:
+        Path("in", name).unlink()
+    Path("in/_SUCCESS").touch()
+    with pytest.raises(TaskFailure, match=r"in has only results .*/in/old$"):
+        find_files(["in"], "out", refuse=fail)
+    Path("in/cat.jpg").touch()
+    found = find_files(["in"], "out", takes_files=lambda: True)
+    assert [file.result for file in found] == ["_SUCCESS", "cat.jpg"]
 
 
 def test_good_files_are_scored_after_many_faulty_ones(score) -> None:

@@ -8,9 +8,11 @@ import os
 import re
 import socket
 from collections.abc import Callable, Iterable, Sequence
+from functools import cache
 from typing import NamedTuple
 
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.scoring.results import FOLDER, record_path
 from grampus.tasks.scoring.table_formats import DELTA_LOG, find_tables
 
 PARQUET = (".parquet", ".pq")
@@ -58,7 +60,8 @@ def find_files(
     The results have the paths of the files, without the folders that all patterns share. `target`
     is the folder of the results: files in it are not scored. Raises TaskFailure if a pattern
     matches nothing, if all files are in `target`, or if one is not a table. `note` gets a message
-    if files are left out that may contain rows, and `refuse` if one surely does.
+    if files are left out that may contain rows, and `refuse` if one surely does, or if a folder has
+    nothing but the results of other runs.
 
     If there is no table and the model `takes_files`, it returns the other files."""
     target = os.path.abspath(target)
@@ -84,7 +87,17 @@ def find_files(
                 f"no file matches {pattern} on the machine {socket.gethostname()}: the files have"
                 " to be on a disk that all workers share, at the same path"
             )
-        found.update(dict.fromkeys(matches))
+        results = _find_results(pattern, matches)
+        inputs = [path for path in matches if path not in results]
+        if folder := min({*results.values()} - {target}, default=""):
+            advice = f"To score those, name their folder, such as {folder}"
+            # A pattern such as `scored/*/*.csv` may mean them, and surely does if they are all.
+            may_mean_them = _MAGIC.search(pattern) and "**" not in pattern
+            if inputs and may_mean_them:
+                note(f"left out the results of earlier scoring that {pattern} matches. {advice}")
+            elif not (inputs or may_mean_them):
+                refuse(f"{pattern} has only results of earlier scoring. {advice}")
+        found.update(dict.fromkeys(inputs or matches))
     others = [path for path in sorted(found) if not path.startswith(target + os.sep)]
     if not others:
         raise TaskFailure(
@@ -108,6 +121,26 @@ def find_files(
     return files
 
 
+def _find_results(pattern: str, paths: Iterable[str]) -> dict[str, str]:
+    """Returns the matches that scoring has written into a folder below the one that the pattern
+    names, each with that folder."""
+    root = _root(pattern)
+
+    @cache
+    def list_targets(folder: str) -> tuple[str, ...]:
+        if len(folder) <= len(root):
+            return ()
+        above = list_targets(os.path.dirname(folder))
+        return (*above, folder) if os.path.isdir(os.path.join(folder, FOLDER)) else above
+
+    return {
+        path: folder
+        for path in paths
+        for folder in list_targets(os.path.dirname(path))
+        if os.path.exists(record_path(folder, os.path.relpath(path, folder)))
+    }
+
+
 def _unread_tables(left_out: Iterable[str], scored: Iterable[str]) -> list[str]:
     """Returns the tables in other formats, except those like `a.csv.zip` beside `a.csv`."""
 
@@ -128,6 +161,8 @@ def _other_files(patterns: Sequence[str], target: str) -> list[str]:
             if path.startswith(target + os.sep):
                 continue
             if is_table(path):
+                if _find_results(pattern, [path]):
+                    continue
                 return []
             # Cameras write names such as _DSC0001.jpg, so an underscore hides nothing here.
             found.add(path)

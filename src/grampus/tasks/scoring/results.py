@@ -45,6 +45,11 @@ class Record(Struct, frozen=True):
     members: tuple[str, ...] = ()
 
 
+def record_path(folder: str, result: str) -> str:
+    """`result` is relative to `folder`, which has all results."""
+    return os.path.join(folder, FOLDER, "done", f"{result}.json")
+
+
 def describe_clash(result: str, source: str) -> str:
     return (
         f"{result} has the results of {source}, which this run would replace. Give each source its"
@@ -183,7 +188,7 @@ class Results:
         shutil.rmtree(self._own, ignore_errors=True)
 
     def _record(self, result: str) -> str:
-        return os.path.join(self._records, f"{result}.json")
+        return record_path(self.folder, result)
 
     def _read(self, result: str) -> Record | None:
         try:
