@@ -328,7 +328,7 @@ class LeaderServices:
                 PreflightDriver(
                     self.proposer, connections.run_readers, self.clock, lambda: self._all_blobs,
                     lambda: self._token.endpoint_key, self._gateway.ask,
-                    partial(gather_recent, self.read_recent, self._peers),
+                    partial(gather_recent, self.read_recent, self._peers), self._traffic_counts,
                 ),
                 ScalingDriver(
                     self.proposer, connections.run_readers, self.clock, self._traffic_counts.scaler,

@@ -52,10 +52,9 @@ def test_broken_versions_are_held_back_or_answered_for(tmp_path, monkeypatch):
             add("broken_for_callers")  # There is nothing to replay.
             until(lambda: service.info().live_model == "double@2", 90)
             assert service.wait(90).probation
-            turns = iter(range(10**6))
 
             def is_rolled_back():
-                assert ask(next(turns) % 3) == 2
+                assert [ask(n) for n in range(3)] == [2, 2, 2]
                 return service.info().live_model == "double@1"
 
             until(is_rolled_back, 90)

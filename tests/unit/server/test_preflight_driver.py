@@ -11,12 +11,18 @@ from grampus.api.service_calls import ServiceReply
 from grampus.datasets.records.segments import Record
 from grampus.domain.answer_quality import Quality
 from grampus.domain.model import Manifest, ModelFile, ModelFormat
+from grampus.domain.service import ADMIT_UNTRIED, retry_advice
 from grampus.domain.workflow import Recording, Shell, Task, Workflow
-from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
+from grampus.ledger.runs.commands import ApplyWorkflow2, DrainWorker, pack_definition
 from grampus.ledger.services.commands import StopService
 from grampus.ledger.services.queries.findings import read_findings
 from grampus.ledger.services.queries.preflights import list_needless_gates, list_preflights
+from grampus.ledger.services.queries.requests import list_probations
+from grampus.ledger.services.queries.standbys import list_comparisons
 from grampus.ledger.versions import OLDEST_APPLIED
+from grampus.protocol import Traffic, VersionTraffic
+from grampus.scheduler.core.service_update import judge_probations
+from grampus.scheduler.core.traffic import TrafficCounts
 from grampus.server.preflight import calls, driver
 from grampus.server.preflight.recorded import choose_requests
 from tests.support.looped import looped
@@ -46,13 +52,14 @@ class Leader:
         self.example, self.ticks = example, count(0, 20_000).__next__
         flow = Workflow("evaluate", (Task("check", Shell("true")),))
         self.book.do(ApplyWorkflow2(self.now(), "evaluate", 3, pack_definition(flow.content())))
+        self.counts = TrafficCounts()
         self.book.set(2)
         self.book.settle()
 
     @asynccontextmanager
     async def leading(self):
-        preflights = driver.PreflightDriver(
-            self, self, self, lambda: self, bytes, self.ask, self.read_recent
+        preflights = self.driver = driver.PreflightDriver(
+            self, self, self, lambda: self, bytes, self.ask, self.read_recent, self.counts
         )
         running = asyncio.create_task(preflights.run(1))
         yield
@@ -266,3 +273,79 @@ async def test_a_version_that_has_missed_one_request_gets_a_standby():
         await until(lambda: not list_preflights(leader.book.queries))
     leader.book.settle()
     assert (leader.book.service().live, leader.book.service().probation) == (2, 1)
+
+
+class OnProbation(Leader):
+    """Version 2 was admitted with nothing to replay. It answers `factor` times as much as 1."""
+
+    def __init__(self, factor, **settings):
+        super().__init__(**settings)
+        self.factor, self.sent = factor, 0
+        self.book.do(self.book.verdict(ADMIT_UNTRIED))
+        self.judge()
+        self.get_requests(0)
+
+    def get_requests(self, n):
+        self.recent = [Record(0, 1, b"", "", 0, 200, b"/p", b"%d" % x, None) for x in range(n)]
+        self.counts.add(0, Traffic("a", [VersionTraffic("web", 2, requests=n, good=n)]))
+
+    def judge(self):
+        return judge_probations(list_probations(self.book.queries), self.counts, self.book.at)
+
+    async def ask(self, call):
+        self.sent += 1
+        if not (call.json and call.json.isdigit()):
+            return REFUSED
+        factor = 1 if call.credentials["Grampus-Revision"] == "1" else self.factor
+        return GOOD._replace(body=b"[%f]" % (factor * (int(call.json) + 5))) if factor else BUSY
+
+
+@pytest.mark.parametrize("requests", [10, 120])
+@looped
+async def test_a_version_that_is_far_from_its_standby_is_rolled_back(requests):
+    leader = OnProbation(100)
+    book = leader.book
+    leader.get_requests(requests)
+    assert leader.judge() == []  # Its replicas haven't all started yet.
+    book.settle()
+    assert leader.judge() == []
+    async with leader.leading():
+        await until(lambda: not list_probations(book.queries))
+    book.settle()
+    assert book.served() == {1}
+    story = b"".join(
+        data for (data,) in book.ledger.database.query("SELECT data FROM service_event")
+    )
+    assert retry_advice("web").encode() in story
+    assert b"deliberate" not in story
+
+
+@pytest.mark.parametrize(
+    ("factor", "finding"),
+    [(1.01, "of 100 recent requests"), (0, "warning: it couldn't be compared")],
+)
+@looped
+async def test_a_probation_ends_after_the_last_comparison(factor, finding, monkeypatch):
+    monkeypatch.setattr(driver, "RETRY_S", 0)
+    leader = OnProbation(factor)
+    leader.book.settle()
+    async with leader.leading():
+        leader.get_requests(99)
+        await until(lambda: leader.counts.compared["web", 2] == 99)
+        assert finding not in str(read_findings(leader.book.queries, "web"))
+        leader.get_requests(100)
+        assert leader.judge() == []
+        await until(leader.judge)
+        sent = leader.sent
+        await leader.driver._judge_on_probation(*list_comparisons(leader.book.queries))
+    assert ([each.has_passed for each in leader.judge()], leader.sent) == ([True], sent)
+    assert finding in str(read_findings(leader.book.queries, "web"))
+
+
+def test_a_probation_awaits_no_comparison_that_cannot_come():
+    off, gone = OnProbation(100, compares=False), OnProbation(100)
+    for leader in (off, gone):
+        leader.book.settle()
+    off.get_requests(100)
+    gone.book.do(DrainWorker(gone.book.at, "w1", True, "ann"))
+    assert [each.has_passed for each in (*off.judge(), *gone.judge())] == [True, True]

@@ -169,6 +169,9 @@ def judge_probations(
             before = counts.total(each.service, each.previous)
         command = judge_probation(each, now, before, its)
         has_failed = command is not None and not command.has_passed
+        is_unproven = counts.compared[each.service, each.version] < each.rules.least
+        if each.is_compared and is_unproven and not has_failed:
+            continue
         chance = EARLY_CHANCE if command is None else FINAL_CHANCE
         if not has_failed and is_unusual(unchecked, its, before, chance):
             if each.is_live and each.may_repeat_steps:

@@ -59,6 +59,8 @@ class TrafficCounts:
         self._totals: Counts = {}
         #: The requests to a service since a probation began, by service and probationary version.
         self._probations: dict[str, dict[int, Counts]] = {}
+        #: How many answers each of these versions had given at its last comparison with a standby.
+        self.compared: dict[tuple[str, int], int] = {}
         self.scaler = Scaler()
         self.retirements = Retirements()
         self.errors = ErrorWatch()
@@ -70,6 +72,7 @@ class TrafficCounts:
         self._steps.clear()
         self._totals.clear()
         self._probations.clear()
+        self.compared.clear()
         self.errors.clear()
         self._series = TrafficSeries()
 
@@ -113,7 +116,8 @@ class TrafficCounts:
     def follow_probations(self, probations: Iterable[tuple[str, int]]) -> None:
         """Counts from 0 for each new (service, version), and forgets those that aren't named."""
         before, self._probations = self._probations, {}
-        for service, version in probations:
+        self.compared = {key: self.compared.get(key, 0) for key in probations}
+        for service, version in self.compared:
             counts = before.get(service, {}).get(version, {})
             self._probations.setdefault(service, {})[version] = counts
 

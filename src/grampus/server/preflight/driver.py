@@ -18,14 +18,19 @@ from grampus.auth.endpoints import service_token
 from grampus.clock import Clock
 from grampus.datasets.records.segments import Record
 from grampus.domain.model import read_manifest
-from grampus.domain.service import ADMIT_UNTRIED
+from grampus.domain.service import ADMIT_UNTRIED, WARNING_PREFIX, retry_advice
 from grampus.errors import GrampusError, Refused
 from grampus.ledger.models.events import ModelChanged
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import CancelRun, Refusal, SubmitRun
 from grampus.ledger.runs.events import ServiceChanged
 from grampus.ledger.runs.queries.reader_pool import RunReaders
-from grampus.ledger.services.commands import ControlUpdate, MarkEmbeddings, RecordFindings
+from grampus.ledger.services.commands import (
+    ControlUpdate,
+    EndProbation,
+    MarkEmbeddings,
+    RecordFindings,
+)
 from grampus.ledger.services.queries.findings import has_findings
 from grampus.ledger.services.queries.preflights import (
     Preflight,
@@ -34,6 +39,9 @@ from grampus.ledger.services.queries.preflights import (
     list_needless_gates,
     list_preflights,
 )
+from grampus.ledger.services.queries.standbys import STANDBY_RULES, list_comparisons
+from grampus.scheduler.core.answer_gate import count_valid
+from grampus.scheduler.core.traffic import TrafficCounts
 from grampus.scheduler.proposing import propose_or_refuse
 from grampus.scheduler.wake_signal import WakeSignal
 from grampus.server.preflight.calls import Ask, Calls
@@ -61,6 +69,8 @@ RETRY_S = 5.0
 RECENT_SEGMENTS = 8
 #: The time in which a request gets from a gateway into the stored records.
 RECORDING_MS = 10_000
+#: A version is compared with its standby after so many answers. The first may be a large batch.
+COMPARED_AFTER = 1, 10, 30, STANDBY_RULES.least
 
 
 @dataclass
@@ -88,8 +98,9 @@ class PreflightDriver:
         key: Callable[[], bytes],
         ask: Ask,
         read_recent: Callable[[Preflight], Awaitable[list[Record]]],
+        counts: TrafficCounts,
     ) -> None:
-        self._read_recent = read_recent
+        self._read_recent, self._counts = read_recent, counts
         self._proposer = proposer
         self._reads = reads
         self._clock = clock
@@ -97,6 +108,7 @@ class PreflightDriver:
         self._key = key
         self._ask = ask
         self._changed, self._models_changed = WakeSignal(), WakeSignal()
+        self._standbys_changed = WakeSignal()
         self._scores = LiveScores(proposer, reads, clock, self._call)
         self._versions = VersionScores(proposer, reads, clock, self._runs)
         #: The newest state of each preflight, by its key.
@@ -109,11 +121,13 @@ class PreflightDriver:
         if any(isinstance(event, ServiceChanged) for event in changes):
             self._changed.set()
             self._models_changed.set()
+            self._standbys_changed.set()
             self._scores.changed.set()
 
     def stop(self) -> None:
         self._changed.stop()
         self._models_changed.stop()
+        self._standbys_changed.stop()
         self._scores.changed.stop()
         self._versions.changed.stop()
 
@@ -121,6 +135,7 @@ class PreflightDriver:
         running: dict[str, asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as tasks:
             marking = tasks.create_task(self._mark_embeddings())
+            comparing = tasks.create_task(self._follow_standbys())
             scoring = [
                 tasks.create_task(each) for each in (self._scores.run(), self._versions.run())
             ]
@@ -140,7 +155,7 @@ class PreflightDriver:
                     await asyncio.sleep(INTERVAL_S)
                 else:
                     await self._changed.wait()
-            for task in (marking, *scoring, *running.values()):
+            for task in (marking, comparing, *scoring, *running.values()):
                 task.cancel()
 
     async def _cancel_gates(self) -> bool:
@@ -230,9 +245,52 @@ class PreflightDriver:
         recorded = await self._await_recorded(preflight, progress)
         if recorded and preflight.is_recorded:
             return recorded
+        return await self._find_recent(preflight) or recorded
+
+    async def _find_recent(self, preflight: Preflight) -> list[Recorded]:
         recent = await self._read_recent(preflight)
         Random(0).shuffle(recent)
-        return await asyncio.to_thread(choose_recent, preflight.service, recent) or recorded
+        return await asyncio.to_thread(choose_recent, preflight.service, recent)
+
+    async def _follow_standbys(self) -> None:
+        while not self._standbys_changed.stopped:
+            self._standbys_changed.clear()
+            found = await self._reads.query_with_retries(list_comparisons)
+            for each in found:
+                await self._judge_on_probation(each)
+            await (asyncio.sleep(4 * INTERVAL_S) if found else self._standbys_changed.wait())
+
+    async def _judge_on_probation(self, preflight: Preflight) -> None:
+        key = name, version = preflight.service, preflight.following.number
+        if (compared := self._counts.compared.get(key)) is None:
+            return
+        answered = count_valid(self._counts.in_probation(name, version, version))
+        if not any(compared < each <= answered for each in COMPARED_AFTER):
+            return
+        report, now = await self._compare_with_standby(preflight), self._clock.now()
+        if not report.verdict.has_passed:
+            why = report.verdict.reason.rpartition(". ")[0]  # Without the advice for a held one.
+            rollback = EndProbation(now, name, version, False, f"{why}. {retry_advice(name)}")
+            await propose_or_refuse(self._proposer, [rollback], RETRY_S)
+            return
+        if report.findings and answered >= STANDBY_RULES.least:
+            findings = RecordFindings(now, name, version, None, report.findings, ())
+            await propose_or_refuse(self._proposer, [findings], RETRY_S)
+        if key in self._counts.compared:  # Its probation may have ended meanwhile.
+            self._counts.compared[key] = answered
+
+    async def _compare_with_standby(self, preflight: Preflight) -> Report:
+        """The version already serves callers, so a check that keeps failing only gets a warning."""
+        name, recent = preflight.service, await self._find_recent(preflight)
+        for _ in range(LEAST_TRIES):
+            try:
+                return await Replay(preflight, self._call(name, preflight.token_number)).run(recent)
+            except Exception as error:  # One model must not interrupt the preflights of all others.
+                is_bug = not isinstance(error, GrampusError)
+                log.info("%s can't be compared with its standby: %s", name, error, exc_info=is_bug)
+                await asyncio.sleep(RETRY_S)
+        warning = f"{WARNING_PREFIX}it couldn't be compared with its standby"
+        return Report(Verdict(True, ""), warning)
 
     def _runs(self, key: str) -> HoldoutRuns:
         return HoldoutRuns(self._proposer, self._reads, self._clock, self._read_blob, key)

@@ -18,6 +18,10 @@ _ANSWERS_SINCE = """
 SELECT min(e.since) FROM replica p JOIN endpoint e ON e.run = p.run
 WHERE p.service = ? AND p.version = ? AND e.key IS NOT NULL AND p.leaving IS NULL
 """
+_PENDING = """
+SELECT name, live, version, step, step_since, token_number FROM service
+WHERE preflight = ? AND NOT stopped AND replicas ORDER BY name
+"""
 _IS_STARTING = """
 SELECT 1 FROM replica p JOIN attempt a ON a.run = p.run AND a.attempt = 1 AND a.ended IS NULL
 LEFT JOIN endpoint e ON e.session = a.session AND e.n = a.n
@@ -99,12 +103,12 @@ def read_pending_keys(queries: RunQueries) -> set[str]:
 
 
 def list_preflights(queries: RunQueries) -> list[Preflight]:
+    return read_preflights(queries, _PENDING, PENDING)
+
+
+def read_preflights(queries: RunQueries, sql: str, value: str) -> list[Preflight]:
     ledger, found = Definitions.of(queries), []
-    for name, live, version, step, since, token_number in ledger.db.query(
-        "SELECT name, live, version, step, step_since, token_number FROM service"
-        " WHERE preflight = ? AND NOT stopped AND replicas ORDER BY name",
-        (PENDING,),
-    ):
+    for name, live, version, step, since, token_number in ledger.db.query(sql, (value,)):
         before, after = ledger.workflow(name, live), ledger.workflow(name, version)
         if before and after and after.service:
             found.append(

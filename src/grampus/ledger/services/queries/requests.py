@@ -10,7 +10,12 @@ from grampus.ledger.services.queries.second_opinions import (
     may_repeat_steps,
     may_warn_of_refusals,
 )
-from grampus.ledger.services.queries.standbys import STANDBY_MS, STANDBY_RULES, list_standbys
+from grampus.ledger.services.queries.standbys import (
+    STANDBY_MS,
+    STANDBY_RULES,
+    list_comparisons,
+    list_standbys,
+)
 from grampus.ledger.services.queries.views import Probation, RetiringReplica, WatchedService
 
 #: The newest version says how long replicas may take, so that a shorter `drain` applies at once.
@@ -67,6 +72,7 @@ def list_probations(queries: RunQueries) -> list[Probation]:
         if service is not None:
             rules, is_untried = service.update or STANDBY_RULES, service.update is None
             has_canary = len(rules.steps) > 1
+            may_compare = name in standbys or (is_untried and not is_live)
             found.append(
                 Probation(
                     name, version, previous, rules, is_live=bool(is_live),
@@ -76,6 +82,7 @@ def list_probations(queries: RunQueries) -> list[Probation]:
                     may_repeat_steps=has_canary and may_repeat_steps(queries, name, version),
                     may_warn=not is_untried and may_warn_of_refusals(queries, name, version),
                     is_untried=is_untried, has_standby=name in standbys,
+                    is_compared=may_compare and bool(list_comparisons(queries, name)),
                 )
             )  # fmt: skip
     return found

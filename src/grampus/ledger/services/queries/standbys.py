@@ -7,9 +7,12 @@ It takes the room of `surge`, so it goes as soon as anything else may need that.
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from grampus.domain.scalars.duration import UNITS
 from grampus.domain.workflow import StepwiseUpdate
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.services.queries.preflights import Preflight, read_preflights
 from grampus.ledger.services.queries.second_opinions import has_second_opinions
 
 #: The gates of that probation, and how long a standby waits for its requests, in ms.
@@ -30,6 +33,10 @@ WHERE s.name = ?1 AND b.version = ?2
 UNION ALL SELECT 1 FROM service_withdrawn w JOIN service s ON s.name = w.service
 WHERE s.name = ?1 AND w.version = ?2 AND w.restored = s.version AND w.author = 'Grampus'
 """
+_ON_PROBATION = """
+SELECT s.name, b.previous, b.version, s.step, s.step_since, s.token_number FROM service s
+JOIN service_probation b ON b.service = s.name AND b.version = s.version WHERE s.name = ?
+"""
 
 
 def list_standbys(queries: RunQueries) -> dict[str, str]:
@@ -40,6 +47,17 @@ def list_standbys(queries: RunQueries) -> dict[str, str]:
         for name, version in db.query("SELECT service, version FROM service_probation")
         if is_untried(queries, name, version) and (run := db.value(_STANDBY, (name,)))
     }
+
+
+def list_comparisons(queries: RunQueries, *names: str) -> list[Preflight]:
+    """Returns preflights in which the standby is the live version, for `names` or for all that have
+    one. A version whose holdout needs a run is left out, because its score may excuse it."""
+    return [
+        replace(each, live=replace(each.live, answers_since=each.since))  # Although it is leaving.
+        for name in names or list_standbys(queries)
+        for each in read_preflights(queries, _ON_PROBATION, name)
+        if each.is_guarded and each.is_replayed and each.compares and not each.is_scored_in_run
+    ]
 
 
 def is_untried(queries: RunQueries, name: str, version: int) -> bool:

@@ -93,6 +93,8 @@ class Probation(Struct, frozen=True):
     #: True if it has no steps. Then its probation ends with its standby (`standbys.py`).
     is_untried: bool = False
     has_standby: bool = False
+    #: True if it can't pass until it has been compared with its present or future standby.
+    is_compared: bool = False
 
 
 class WatchedService(Struct, frozen=True):
