@@ -26,6 +26,8 @@ from grampus.tasks.signatures.annotations import unwrapped
 
 #: With `EACH` in the path, nothing suggests a change, so its checksum gets less time.
 _UNSEEN_SHARES = 100
+#: The position of NumPy's global generator if nothing has drawn from it since it was seeded.
+_JUST_SEEDED = 624
 
 
 class WatchedGlobal:
@@ -52,6 +54,8 @@ class WatchedGlobal:
             return ""
         if self.use.path[-1] != REPEATS:
             return self.use.user
+        if self._start and now.get_state(legacy=False)["state"].get("pos") == _JUST_SEEDED:
+            return ""
         if self._reports_draws and (stream := os.environ.get("GRAMPUS_METRICS")):
             # Calls that end elsewhere may have set seeds of their own.
             moved = hashlib.sha256(pickle.dumps((self.use.path, self._value, now))).hexdigest()
