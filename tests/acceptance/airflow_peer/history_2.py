@@ -208,6 +208,7 @@ with DAG("warned", **MANUAL):
         with create_session() as session:
             session.query(XCom).filter(XCom.dag_id == "warned").delete()
             session.query(Log).delete()
+            session.execute(text("\n delete from task_fail"))
 
     cleanup()
 

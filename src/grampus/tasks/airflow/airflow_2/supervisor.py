@@ -133,8 +133,9 @@ class Supervisor:
 
     def _report_empty(self, table: str, statement: Statement) -> None:
         text = f"it used Airflow's table {table}, which is always empty in Grampus"
-        if table in _RECORDS and not statement.sql.startswith("DELETE"):
-            refuse(f"{text}. Query `dag_run` and `task_instance` instead")
+        if table in _RECORDS and not statement.sql.lstrip().upper().startswith("DELETE"):
+            cure = "Query `dag_run` and `task_instance`, or remove a task that only cleans up"
+            refuse(f"{text}. {cure}")
         else:
             self._warn_once(text)
 
