@@ -99,6 +99,7 @@ def test_a_task_fails_if_a_later_one_would_get_the_published_copy_of_its_file(ru
     assert "changed its copy of etl.log, stale.csv, but later tasks get" in ended.reason
     (tmp_path / "in").mkdir()
     (tmp_path / "in/bad.csv").write_text("1\n")
+    (tmp_path / "in/.gitkeep").touch()
     removing = "shell('rm -r in; mv stale.csv old.csv'{})\nshell('rm final.csv')"
     ended = run(removing.format(""), "FAILED")
     assert "deleted its copy of in/bad.csv, stale.csv, but later tasks get" in ended.reason
@@ -115,12 +116,15 @@ library = {"shuffle": np.random.permutation}["shuffle"]
 def first(): return library(9).tolist()
 @task(reuse=False)
 def second(is_drawing): return is_drawing and library(9).tolist()
+set_seed = {"set": np.random.seed}["set"]
+@task(reuse=False)
+def reseeding(): set_seed(1)
 """
 
 
 @pytest.mark.parametrize("dynamic", [False])
 def test_only_one_task_of_a_run_may_draw_from_the_seed_of_the_import(run):
-    assert not run("first(); second(False)", top=DRAWING).warnings
+    assert not run("first(); second(False); reseeding()", top=DRAWING).warnings
     assert not run().warnings
     assert "same random numbers" in run("first(); second(True)", "FAILED", DRAWING).reason
 

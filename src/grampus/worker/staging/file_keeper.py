@@ -13,7 +13,7 @@ import shutil
 import stat
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from itertools import islice
+from itertools import filterfalse, islice
 from pathlib import PurePath
 
 import msgspec
@@ -256,7 +256,7 @@ class FileKeeper:
         if is_lent or not os.path.isdir(folder.path):  # A reused process may still have its copy.
             return []
         found = deleted_files(folder.path, staged.source, folder.datasets, staged.touched)
-        names = sorted(islice(found, _MAX_WRITTEN_FILES))
+        names = sorted(islice(filterfalse(_keeps_folder, found), _MAX_WRITTEN_FILES))
         if not (deleted := without_scratch(staged.source, folder.scratch, names)):
             return []
         return [
@@ -355,6 +355,11 @@ def _changes_to_inputs(scratch: str) -> list[str]:
     from grampus.tasks.changes.commands import check_saved  # Most nodes never need it.
 
     return check_saved(scratch)
+
+
+def _keeps_folder(name: str) -> bool:
+    """Returns True for the files with which people get an empty folder into git."""
+    return os.path.basename(name) in (".gitkeep", ".keep", ".gitignore")
 
 
 def _nothing_kept(reason: str) -> Packed:
