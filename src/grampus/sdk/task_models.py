@@ -76,8 +76,8 @@ def load(model: str, *, check_packages: bool = True) -> LoadedModel:
         delay.predict({"X": rows})
 
     The model's packages must be installed here. A version with its own code runs in a child
-    process, so its modules never mix with yours or with another version's. A version that was
-    made with another release of pandas or scikit-learn needs `check_packages=False`.
+    process, so its modules never mix with yours or with another version's. A version that pins
+    another major version of pandas, or minor version of scikit-learn, needs `check_packages=False`.
     """
     with _registry() as registry:
         return registry.load(model, check_packages=check_packages)

@@ -366,8 +366,8 @@ class Models:
         A version with its own code runs in a child process, so its modules never mix with yours or
         with another version's. The files stay in a temporary folder while you use the model.
 
-        - `check_packages`: with False, it also loads a version that was made with another release
-          of pandas or scikit-learn, and so may answer differently here.
+        - `check_packages`: with False, it also loads a version that pins another major version of
+          pandas, or minor version of scikit-learn, and so may answer differently here.
 
         Raises Refused if the model can't be loaded, or if the alias points to a version that a
         service rejected or rolled back.

@@ -21,7 +21,6 @@ _WELL_KNOWN = frozenset(
 #: change defaults between such releases without an error.
 _DECISIVE = {"pandas": 1, "scikit-learn": 2}
 _NUMPY_1 = re.compile(r"numpy([^\w;][^;]*,)?((==|~=|<=?)1\.|<2(\.0)*(?![.\d]))")
-_PIN = re.compile(r"^[^;]*==\s*(\d[\w.*]*)")
 _NAME = re.compile(r"[A-Za-z0-9][\w.-]*")
 
 
@@ -71,13 +70,20 @@ def find_other_release(requires: Iterable[str]) -> tuple[str, str] | None:
     """Returns a pin of a model with which it may answer differently here, and the version here."""
     from importlib.metadata import PackageNotFoundError, version
 
+    from packaging.requirements import InvalidRequirement, Requirement
+
     for line in requires:
-        name, pinned = _name(line), _PIN.search(line)
-        if name in _DECISIVE and pinned:
-            with suppress(PackageNotFoundError):  # The model says so itself if it needs it.
-                here, count = version(name), _DECISIVE[name]
-                if here.split(".")[:count] != pinned[1].split(".")[:count]:
-                    return f"{name}=={pinned[1]}", here
+        if (count := _DECISIVE.get(name := _name(line))) is None:
+            continue
+        # If the model needs a package that is missing, it says so itself.
+        with suppress(InvalidRequirement, PackageNotFoundError):
+            wanted, here = Requirement(line.partition("--hash")[0]), version(name)
+            if wanted.marker and not wanted.marker.evaluate():
+                continue
+            for pin in (each.version for each in wanted.specifier if each.operator == "=="):
+                numbers = pin.removesuffix(".*").split(".")[:count]
+                if here.split(".")[: len(numbers)] != numbers:
+                    return f"{name}=={pin}", here
     return None
 
 
