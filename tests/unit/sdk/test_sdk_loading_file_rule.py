@@ -83,6 +83,15 @@ def test_apply_refuses_to_leave_out_files_that_the_code_names(tmp_path: Path) ->
         load(tmp_path / "w.yaml")
 
 
+def test_a_log_that_nothing_has_written_to_is_not_missed(tmp_path: Path) -> None:
+    flow = "workflow: w\ntasks: {a: {python: 'jobs:run'}}"
+    write_files(tmp_path, {"w.yaml": flow, "jobs.py": "def run(): open('a.log')", "a.log": ""})
+    assert load(tmp_path / "w.yaml")
+    write_files(tmp_path, {"a.log": "GET /"})
+    with pytest.raises(InvalidInput, match=r"the code names a\.log"):
+        load(tmp_path / "w.yaml")
+
+
 OPENING = """
 import logging, os, sqlite3
 from grampus import task, workflow

@@ -91,6 +91,8 @@ class UnsentPaths:
             return False
         if path.is_file() and path in self._made:
             return False
+        if path.suffix == ".log" and not path.stat().st_size:
+            return False  # An import that nobody has watched creates it, if it sets up `logging`.
         if path.is_dir():
             inside = (Path(folder, x) for folder, _, files in os.walk(path) for x in files)
             if all(each in self._made for each in inside):
