@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
@@ -18,8 +19,9 @@ class ReadyFile:
         try:
             if path.exists() and path.stat().st_size:
                 raise UsageError(f"--ready-file {path} isn't empty: choose another path")
-            path.touch()
-            path.unlink()
+            path.unlink(missing_ok=True)
+            # A probe may be looking already, so another name shows that the folder can be written.
+            tempfile.TemporaryFile(dir=path.parent).close()
         except OSError as error:
             raise UsageError(f"--ready-file {path}: {error.strerror}") from None
 

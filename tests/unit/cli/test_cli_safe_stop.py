@@ -2,13 +2,14 @@
 probes pass only when a node can do its work."""
 
 from contextlib import nullcontext
+from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
 
 from grampus.cli.commands import safe_stop
-from grampus.errors import NotFound, ServerUnreachable
+from grampus.errors import NotFound, ServerUnreachable, UsageError
 from grampus.processes.worker import _can_run_tasks
 from grampus.sdk.answers import ClusterMember
 from grampus.worker.ready_file import ReadyFile
@@ -115,6 +116,20 @@ FETCHING = {"complete": False, "lacks": 2}
 def test_it_waits_for_copies_even_if_another_server_waits_too(members, missing):
     found = SimpleNamespace(members=members, leader="b")
     assert safe_stop._wait(Client(found, waiting=["b"]), "a", 60) == missing
+
+
+def test_a_starting_worker_does_not_look_ready_even_for_a_moment(tmp_path, monkeypatch):
+    monkeypatch.setattr(Path, "unlink", lambda *_, **__: None)
+    ReadyFile(tmp_path / "ready")
+    assert not (tmp_path / "ready").exists()
+
+
+def test_a_starting_worker_removes_an_old_ready_file_and_needs_its_folder(tmp_path):
+    (tmp_path / "ready").touch()
+    ReadyFile(tmp_path / "ready")
+    assert not list(tmp_path.iterdir())
+    with pytest.raises(UsageError, match="No such file"):
+        ReadyFile(tmp_path / "missing/ready")
 
 
 def test_a_worker_is_ready_only_while_it_can_run_tasks(tmp_path):
