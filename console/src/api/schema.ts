@@ -3886,6 +3886,8 @@ export interface components {
         TickAnswer: {
             /** Format: date-time */
             at: string;
+            /** @default false */
+            by_overlap: boolean;
             count: number;
             event: number | null;
             /** @default  */

@@ -9,6 +9,7 @@ import { TaskCounts } from "../parts/task_counts"
 import { count } from "../parts/text"
 import { backfillRunsPath, href } from "../routes/hash"
 import { State } from "../states/mark"
+import { word } from "../states/states"
 import { localTime } from "../workflow/facts"
 import "./backfills.css"
 
@@ -76,7 +77,9 @@ function Row({ backfill }: { backfill: Backfill }) {
   }
   const shown = Object.fromEntries(Object.entries(counts).filter(([, number]) => number > 0))
   // With active runs, the next one waits for these, and nobody has to know.
-  const isWaiting = state === "RUNNING" && backfill.active > 0
+  const isHeldUp = state === "RUNNING" && backfill.active === 0
+  // The reason of these states names the state too, as in "paused by ann".
+  const isStopped = state === "PAUSED" || state === "CANCELLED"
   return (
     <li className="backfill">
       <div>
@@ -94,8 +97,8 @@ function Row({ backfill }: { backfill: Backfill }) {
         </p>
       </div>
       <div className="backfill-state">
-        <State state={state} />
-        {reason && !isWaiting && <span className="quiet">{reason}</span>}
+        <State state={state} text={isStopped ? reason : word(state)} />
+        {reason && isHeldUp && <span className="quiet">{reason}</span>}
         {backfill.failed > 0 && (
           <a className="text" href={href(`${backfillRunsPath(id)}&state=failed`)}>
             {count(backfill.failed, "run")} failed

@@ -39,7 +39,7 @@ export function SkippedTicks({ schedule }: { schedule: ScheduleAnswer }) {
   let all = 0
   for (const tick of ticks.data?.items ?? []) {
     all += tick.count
-    if (tick.outcome === "skipped" && tick.reason.includes("overlap")) skipped += tick.count
+    if (tick.by_overlap) skipped += tick.count
   }
   if (skipped === 0) return null
   return (

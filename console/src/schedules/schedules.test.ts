@@ -48,6 +48,7 @@ const past = (outcome: Tick["outcome"], before: number, count = 1): Tick => ({
   topic: "",
   outdated: "",
   why: "",
+  by_overlap: false,
   kept: false,
   group: "",
 })

@@ -26,6 +26,7 @@ NO_PREDECESSOR = f"{_REFUSES}, and its predecessor didn't start in time to check
 EXPOSED = (
     "it listens on all addresses, so the network can reach it without a login: bind it to 127.0.0.1"
 )
+_RETURNED = " returned status "
 #: Stands for the version in the counts of requests that have reached no replica.
 NO_VERSION = 0
 #: Prefixes of the keys with the addresses of endpoints. Only `apply` writes below them.
@@ -50,6 +51,21 @@ HOLDOUT_METRIC = "holdout_"
 def holdout_workflow(model: str) -> str:
     """Returns the name of the runs that score a model. No user's workflow has a dot in its name."""
     return f"{model}.holdout"
+
+
+def is_warning(finding: str) -> bool:
+    """Findings are stored as text, without their weight."""
+    return finding.startswith(WARNING_PREFIX)
+
+
+def describe_status(path: str, status: int) -> str:
+    """Begins the reason with which a worker reports a failed health check."""
+    return f"GET {path}{_RETURNED}{status}"
+
+
+def is_unavailable(reason: str) -> bool:
+    """True if the stored reason of a failed health check has the status 503."""
+    return f"{_RETURNED}503" in reason
 
 
 def finish_command(name: str) -> str:

@@ -92,7 +92,7 @@ def test_a_backfill_pauses_itself_after_too_many_failures_and_retries_them() -> 
         world.end(world.runs("RUNNING")[0][0], FAILED)
     world.settle()
     assert world.show(id).state == "PAUSED"
-    assert world.show(id).reason == "max_failed: 2 failed"
+    assert world.show(id).reason == "paused by max_failed: 2 failed"
     assert world.runs("RUNNING") == []
     assert world.steer(id, "retry") == "RUNNING"
     assert finish(world) == [day("2026-11-01") + n * DAY for n in range(5)], "the failed ones first"

@@ -15,8 +15,8 @@ from grampus.api.responses import local_text
 from grampus.api.schemas.runs.backfills import RepairGroup
 from grampus.api.schemas.runs.reruns import RerunStepAnswer
 from grampus.domain.access.visible import Visible
-from grampus.domain.reruns.plan import Obstacle, Step
-from grampus.ledger.backfills.repairs import Action, Repair, decide_tick, with_backfill_options
+from grampus.domain.reruns.plan import Obstacle, Step, with_backfill_options
+from grampus.ledger.backfills.repairs import Action, Repair, decide_tick
 from grampus.ledger.runs.queries.queries import RunQueries
 
 #: One query plans this many ticks, and then lets other requests have the reader.

@@ -46,8 +46,8 @@ def status(connect: Connect, output: Output = Format.text) -> None:
     _print_members(found)
     _print_conditions(found)
     # The advice repeats some conditions for older clients.
-    causes = tuple(each.cause.partition(";")[0].lower() for each in found.conditions)
-    advice = [text for text in found.advice if not text.lower().startswith(causes)]
+    kinds = {each.kind for each in found.conditions}
+    advice = [text for text in found.advice if found.advice_kinds.get(text) not in kinds]
     for number, text in enumerate(advice):
         print(("\n" if not number else "") + f"→ {text}")
 

@@ -25,7 +25,7 @@ def print_findings(info: ServiceInfo) -> None:
 def read_differences(client: Client, info: ServiceInfo) -> list[Difference]:
     """Returns none to users who may not read records."""
     # During an upgrade, the findings are a part of the rejection.
-    if not any("disagrees with" in text for text in (*info.preflight, info.rejected)):
+    if not (info.preflight or info.rejected):
         return []
     try:
         found = client.service(info.name).records(limit=1).differences

@@ -21,6 +21,7 @@ from grampus.cli.service.note_text import live_text, newest_text, note_text
 from grampus.cli.service.options import DEFAULT_TIMEOUT, Name, Timeout, Wait
 from grampus.cli.service.traffic import StepReporter, longest_steps
 from grampus.cli.times import parse_timeout
+from grampus.domain.service import is_warning
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import ServiceInfo
@@ -293,9 +294,8 @@ def _tell_end(info: ServiceInfo, is_rejected: bool) -> bool:
         note(f"{name} {newest_text(info)} is ready: {count_text(info.ready, 'replica')}{where}")
         if info.note:
             note(f"note: {escape(info.note)}")
-        for text in info.preflight:
-            if text.startswith("warning: "):
-                note(escape(text))
+        for text in filter(is_warning, info.preflight):
+            note(escape(text))
         return True
     note(f"the update of {name} has stalled: {escape(info.note)}")
     if info.live not in (0, info.version):

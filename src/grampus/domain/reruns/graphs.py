@@ -15,7 +15,7 @@ from grampus.domain.flow.rules import FlowRules, TaskEnd
 from grampus.domain.graph import references_of
 from grampus.domain.reruns.dags import newly_expanded, setups_and_teardowns
 from grampus.domain.reruns.matching import Matches, is_expression
-from grampus.domain.reruns.plan import SELECTED, Obstacle, Plan, Step
+from grampus.domain.reruns.plan import REUSE_HINT, SELECTED, Obstacle, Plan, Step
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import TaskState
 from grampus.domain.scalars.suggestions import did_you_mean
@@ -356,8 +356,7 @@ class _Planner:
                     f"{name} uses {', '.join(used)}, which had a different value in run"
                     f" {self._earlier.run}, so its result doesn't fit the new run"
                 )
-                hint = "To reuse the result anyway, pass --keep-results"
-                return Obstacle(text, (name,), keep_hint=hint)
+                return Obstacle(text, (name,), keep_hint=REUSE_HINT)
         return None
 
     def _missing_checkpoints(self, steps: Sequence[Step]) -> Obstacle | None:

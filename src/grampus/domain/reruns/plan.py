@@ -9,6 +9,9 @@ from typing import Literal, NamedTuple
 Action = Literal["reuse", "run", "continue", "stop", "drop"]
 SELECTED = "you selected it"
 
+REUSE_HINT = "To reuse the result anyway, pass --keep-results"
+_FROM = "--from"
+
 
 class Step(NamedTuple):
     """What happens to one task of a graph, or to one recorded call."""
@@ -45,8 +48,14 @@ class Obstacle(NamedTuple):
         if not self.add:
             return self.text
         names = ",".join(prefix + name for name in self.add)
-        add_hint = f"To run {'them' if self.add[1:] else 'it'}, add --from {names}"
+        add_hint = f"To run {'them' if self.add[1:] else 'it'}, add {_FROM} {names}"
         return ". ".join(filter(None, (self.text, self.keep_hint, add_hint)))
+
+
+def with_backfill_options(advice: str) -> str:
+    """Rewords the planner's advice for `backfill start`, which keeps no results and whose `--from`
+    takes a date. `apply` stores the result, and has the advice only as the text of a refusal."""
+    return advice.replace(f". {REUSE_HINT}", "").replace(f"{_FROM} ", "--task ")
 
 
 class Plan(NamedTuple):
@@ -59,6 +68,6 @@ class Plan(NamedTuple):
 
 def describe_cancelled(run: str, selected: str) -> str:
     """`selected` is the value of `--from`, or ""."""
-    names = f" --from {selected}" if selected else ""
+    names = f" {_FROM} {selected}" if selected else ""
     command = f"grampus run retry {run} --latest{names}"
     return f"run {run} was cancelled. To continue it in a new run: {command}"

@@ -6,6 +6,7 @@ backfill starts no run while another run is queued (`waits`).
 
 from __future__ import annotations
 
+from grampus.domain.reruns.plan import with_backfill_options
 from grampus.domain.run import RunState
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.ledger.apply_versions import DATES_VERSION
@@ -21,7 +22,6 @@ from grampus.ledger.backfills.repairs import (
     decide_tick,
     find_source,
     read_repair,
-    with_backfill_options,
 )
 from grampus.ledger.backfills.rows import (
     CANCELLED,

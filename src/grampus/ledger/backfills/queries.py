@@ -209,7 +209,7 @@ def _view(queries: RunQueries, row: tuple[Any, ...]) -> BackfillView:
     if view.state == CANCELLED:
         reason = f"cancelled by {by}"
     elif view.state == PAUSED:
-        reason = f"paused by {by}" if by else f"max_failed: {failures} failed"
+        reason = f"paused by {by}" if by else f"paused by max_failed: {failures} failed"
     elif view.state == RUNNING and tick is not None:
         reason = why_waits(
             queries.database,

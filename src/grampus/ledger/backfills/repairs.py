@@ -233,9 +233,3 @@ def _held_by(
     if set(states.values()).difference(FINAL_RUN):
         return waits
     return TickRepair("stop", f"{upstream} hasn't repaired its input")
-
-
-def with_backfill_options(advice: str) -> str:
-    """Rewords the planner's advice for `backfill start`, where `--from` takes a date."""
-    advice = advice.replace(". To reuse the result anyway, pass --keep-results", "")
-    return advice.replace("--from ", "--task ")

@@ -142,6 +142,7 @@ class ClusterInfo(Struct, frozen=True, kw_only=True):
     `can_lose`: how many further voters may fail while a majority stays complete. -1: there is no
         majority. None: unknown.
     `advice`: what to do, in sentences for people.
+    `advice_kinds`: the items of `advice` that repeat a condition, each with its `kind`.
     `apply_version`: the apply version by which entries are applied at present.
     `held_back`: names of the servers that do not support the next apply version, while others do.
     `conditions`: what is wrong with the cluster, as from `health()`.
@@ -161,6 +162,7 @@ class ClusterInfo(Struct, frozen=True, kw_only=True):
     members: list[ClusterMember]
     can_lose: int | None
     advice: list[str]
+    advice_kinds: dict[str, str] = {}
     apply_version: int = 0
     held_back: list[str] = []
     conditions: list[HealthCondition] = []

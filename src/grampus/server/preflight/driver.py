@@ -269,8 +269,8 @@ class PreflightDriver:
             return
         report, now = await self._compare_with_standby(preflight), self._clock.now()
         if not report.verdict.has_passed:
-            why = report.verdict.reason.rpartition(". ")[0]  # Without the advice for a held one.
-            rollback = EndProbation(now, name, version, False, f"{why}. {retry_advice(name)}")
+            why = f"{report.verdict.cause}. {retry_advice(name)}"
+            rollback = EndProbation(now, name, version, False, why)
             await propose_or_refuse(self._proposer, [rollback], RETRY_S)
             return
         if report.findings and answered >= STANDBY_RULES.least:

@@ -54,4 +54,4 @@ def _start(queries: RunQueries, preflight: Preflight, run: str, now: int) -> Ver
 
 def _cannot_start(preflight: Preflight, why: str) -> Verdict:
     advice = f"Fix that, and run `grampus service rollout {preflight.service} retry`"
-    return Verdict(False, f"its gate, {preflight.gate}, can't start: {why}. {advice}")
+    return Verdict(False, f"its gate, {preflight.gate}, can't start: {why}", advice=advice)

@@ -33,9 +33,15 @@ _FAULTS = {
 
 class Verdict(NamedTuple):
     has_passed: bool
-    reason: str
+    cause: str
     #: The action that rejects the version, if it hasn't passed.
     rejection: str = "reject"
+    #: How to serve a version that is rejected in its preflight.
+    advice: str = ""
+
+    @property
+    def reason(self) -> str:
+        return f"{self.cause}. {self.advice}" if self.advice else self.cause
 
 
 def computes_embeddings(manifest: Manifest) -> bool:
@@ -121,12 +127,12 @@ def find_recorded_fault(replies: Sequence[ServiceReply], what: str = "recorded r
 
 def refuse(service: str, reason: str) -> Verdict:
     advice = f"To serve it anyway, run {finish_command(service)}"
-    return Verdict(False, f"{reason}. {advice}", REJECT_FAILED)
+    return Verdict(False, reason, REJECT_FAILED, advice)
 
 
 def hold_back(service: str, reason: str) -> Verdict:
     """For a version that works, but gives different answers."""
-    return Verdict(False, f"{reason}. {confirmation_advice(service)}", REJECT_DIFFERENT)
+    return Verdict(False, reason, REJECT_DIFFERENT, confirmation_advice(service))
 
 
 def _quote_error(reply: ServiceReply) -> str:

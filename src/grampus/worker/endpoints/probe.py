@@ -12,6 +12,7 @@ import re
 import socket
 from contextlib import suppress
 
+from grampus.domain.service import describe_status
 from grampus.worker.core.journal_state import EndpointRecord
 from grampus.worker.endpoints.listeners import Listener
 
@@ -108,7 +109,7 @@ async def _get(sock: socket.socket, endpoint: EndpointRecord, listener: Listener
     if int(code) < 400:
         listener.warning = _warning(answer + rest)
         return ""
-    text = f"GET {endpoint.http} returned status {int(code)}"
+    text = describe_status(endpoint.http, int(code))
     return f"{text}: {reason}" if (reason := _reason(answer + rest)) else text
 
 

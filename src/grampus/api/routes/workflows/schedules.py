@@ -48,6 +48,7 @@ from grampus.ledger.date_states.summary import ShownDate, count_outdated
 from grampus.ledger.date_states.ticks import with_states
 from grampus.ledger.following.queries import unfinished_periods
 from grampus.ledger.following.views import describe_progress
+from grampus.ledger.runs.apply.overlap import is_overlap_skip
 from grampus.ledger.runs.commands import PauseSchedule
 from grampus.ledger.runs.dag_rows import NEVER_RESUMED
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -113,7 +114,10 @@ def tick_answer(view: TickView, tz: str, date: ShownDate | None = None) -> TickA
     state, why = (date.state, date.why) if date else (None, "")
     outdated = why if state == "outdated" else ""
     local, run = local_text(view.tick, tz), view.run or None
-    return TickAnswer.of(view, local=local, run=run, state=state, why=why, outdated=outdated)
+    by_overlap = view.outcome == "skipped" and is_overlap_skip(view.reason)
+    return TickAnswer.of(
+        view, local=local, run=run, state=state, why=why, outdated=outdated, by_overlap=by_overlap
+    )
 
 
 async def find_schedule(backend: Backend, name: str) -> ScheduleView:

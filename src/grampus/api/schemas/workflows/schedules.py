@@ -29,6 +29,7 @@ class TickAnswer(Answer):
     )
     run: RunIdText | None = Field(description="ID of the run that was started; null if none was.")
     reason: str
+    by_overlap: bool = Field(default=False, description="Whether `overlap` has skipped it.")
     at: Time = Field(description="Time of the decision.")
     event: int | None = Field(description="Number of the event; null for a planned tick.")
     topic: str = Field(description="Topic of the event; empty for a planned tick.")

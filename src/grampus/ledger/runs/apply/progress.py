@@ -25,7 +25,12 @@ from grampus.ledger.runs.apply.datasets.task_commits import withdraw_writes
 from grampus.ledger.runs.apply.failed_dags import pause_if_failing
 from grampus.ledger.runs.apply.flow import BY_RULE, End, Flow
 from grampus.ledger.runs.apply.maps import MapEnd, end_element
-from grampus.ledger.runs.apply.overlap import CAN_OVERLAP, Overlapping, count_overlapping
+from grampus.ledger.runs.apply.overlap import (
+    CAN_OVERLAP,
+    OVERLAP_IS_SKIP,
+    Overlapping,
+    count_overlapping,
+)
 from grampus.ledger.runs.apply.rows.event_rows import leave_group
 from grampus.ledger.runs.apply.rows.held_rows import end_hold_of, is_held, pause_held
 from grampus.ledger.runs.apply.rows.partial_rows import (
@@ -504,5 +509,5 @@ def check_queue(tx: RunTransaction, workflow: str, tick: int | None = None) -> Q
         # The run waits only because of backfills, so the overlap policy does not apply.
         return QueueCheck(reason, "", False)
     overlap = newest.workflow.overlap
-    refusal = f"{workflow}: {reason}, and overlap is skip" if overlap == "skip" else ""
+    refusal = f"{workflow}: {reason}{OVERLAP_IS_SKIP}" if overlap == "skip" else ""
     return QueueCheck(reason, refusal, overlap == "cancel_old" and not paused)

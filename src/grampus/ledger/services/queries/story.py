@@ -7,6 +7,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from grampus.domain.run import AttemptState
+from grampus.domain.service import is_unavailable
 from grampus.ledger.runs.events import (
     AttemptFinished,
     AttemptStarted,
@@ -82,7 +83,7 @@ def _run_lines(queries: RunQueries, name: str, run: str, version: int) -> list[S
 
 def _describe_start(event: EndpointChanged, has_model: bool) -> str:
     """A server of models answers its health checks with 503 until the model is loaded."""
-    if has_model and "returned status 503" in event.reason:
+    if has_model and is_unavailable(event.reason):
         return f"replica is loading the model on {event.worker}"
     return with_reason(f"replica is not ready yet on {event.worker}", event.reason)
 

@@ -27,7 +27,7 @@ from grampus.domain.schedules.schedule_names import (
 )
 from grampus.domain.schedules.tick_rules import missed_of, overlap_of
 from grampus.domain.workflow import Schedule, Workflow
-from grampus.ledger.runs.apply.overlap import Overlapping, alone_of
+from grampus.ledger.runs.apply.overlap import BY_OVERLAP, Overlapping, alone_of
 from grampus.ledger.runs.apply.progress import check_queue
 from grampus.ledger.runs.apply.rows.pause_rows import Pause, longest_pause, set_end
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
@@ -426,7 +426,7 @@ def _fire(tx: RunTransaction, command: FireTick, condition: str) -> Outcome:
     if not is_dag:
         part = part_in_catch_up(tx, command, schedule, others)
         if not part and overlap == "skip" and is_next_due(command):
-            return Outcome("skipped", "overlap: a newer tick is due too")
+            return Outcome("skipped", f"{BY_OVERLAP}a newer tick is due too")
     if part and overlap != "allow":
         overlap = "queue"
     refusal = _make_room(tx, command, overlap, others)
@@ -465,7 +465,7 @@ def _make_room(tx: RunTransaction, command: FireTick, overlap: str, others: Over
     if busy is None or overlap == "allow":
         return ""
     if overlap == "skip":
-        return f"overlap: run {busy[0]} is {busy[1]}"
+        return f"{BY_OVERLAP}run {busy[0]} is {busy[1]}"
     if overlap == "cancel_old":
         cancel_overlapping(tx, command.at, others, command.run)
     if overlap == "latest":
@@ -473,7 +473,7 @@ def _make_room(tx: RunTransaction, command: FireTick, overlap: str, others: Over
         for run in ticks.select(tx, [RunState.QUEUED], MAX_CANCELLED_RUNS):
             cancel_run(tx, CancelRun(command.at, run, f"overlap: {command.run} is newer"))
     queued = count_queued(tx, others.workflow)
-    return f"overlap: {queued} runs are queued" if queued >= MAX_QUEUED_RUNS else ""
+    return f"{BY_OVERLAP}{queued} runs are queued" if queued >= MAX_QUEUED_RUNS else ""
 
 
 def cancel_overlapping(tx: RunTransaction, at: int, others: Overlapping, newer: str) -> None:
