@@ -33,6 +33,20 @@ _SECTIONS = {
 _DECORATED = {"workflow": WorkflowFunction, "task": TaskFunction}
 #: A paragraph line that describes arguments, such as "`start`, `end`: the first and ...".
 _ARGUMENT = re.compile(r"`\w+`(?:, +`\w+`)*(?::|,$)")
+#: The lines that most task types share. Their section begins with them instead.
+_NAME = re.compile(r'\n`name`: defaults to "(\w+)", then "\1_2", and so on\.')
+_OPTIONS = re.compile(
+    r"\n`options`: the options of `TaskFunction.options` except `python`, plus `map`: a list to run"
+    r" the\s+task over. Templates see the current element as `{{ item }}`\.( ?)"
+)
+_INTRODUCTIONS = {
+    "Task types": "Unless a type says otherwise, its `options` are those of `TaskFunction.options`"
+    " except `python`,\nplus `map`: a list to run the task over. Templates see the current element"
+    " as `{{ item }}`.\n"
+    '`name` defaults to the name of the type: "shell", then "shell_2", and so on.'
+}
+#: The whole docstring of a method that only differs from another in being awaited.
+_AWAITED = re.compile(r"Like `(\w+)`, for asyncio\.")
 
 
 def lines() -> Iterator[str]:
@@ -44,6 +58,7 @@ def lines() -> Iterator[str]:
     sections["Inside a task"] += sorted(set(grampus.__all__) - listed)
     for title, names in sections.items():
         yield f"\n## {title}"
+        yield from _markdown(_INTRODUCTIONS.get(title, ""))
         for name in names:
             yield from _entry(name, getattr(grampus, name))
             if name in _DECORATED:
@@ -57,7 +72,6 @@ def lines() -> Iterator[str]:
 
 def _client() -> Iterator[str]:
     yield from _text("Client", grampus.Client)
-    yield from _markdown(inspect.getdoc(grampus.Client.__init__) or "")
     yield from _methods("Client", grampus.Client)
     with grampus.Client("http://127.0.0.1:9", token="unused") as client:
         for name in dir(client):
@@ -69,10 +83,12 @@ def _client() -> Iterator[str]:
                     yield f"\n## Client.{name}"
                     yield from _markdown(inspect.getdoc(part) or "")
                     yield from _methods(f"Client.{name}", part)
+        examples = {x for x in _methods("", type(client.kv)) if x.startswith("```python")}
     yield "\n## What the recipes return"
     for kind in (Registration, Members, Lock, Session, WriteQueue, Subscription):
         yield f"\n### {kind.__name__}"
-        yield from _markdown(inspect.getdoc(kind) or "")
+        # The method that returns it has the same example.
+        yield from (x for x in _markdown(inspect.getdoc(kind) or "") if x not in examples)
         for name, field in vars(kind).items():
             if isinstance(field, property):
                 yield from _markdown(f"`{name}`: {' '.join((field.__doc__ or '').split())}")
@@ -80,9 +96,14 @@ def _client() -> Iterator[str]:
 
 
 def _methods(prefix: str, kind: type) -> Iterator[str]:
-    for name, method in inspect.getmembers(kind, inspect.isfunction):
-        if not name.startswith("_") and method.__doc__:
+    methods = inspect.getmembers(kind, inspect.isfunction)
+    described = {name: each for name, each in methods if not name.startswith("_") and each.__doc__}
+    awaited = {m[1]: name for name, x in described.items() if (m := _AWAITED.fullmatch(x.__doc__))}
+    for name, method in described.items():
+        if name not in awaited.values():
             yield from _entry(f"{prefix}.{name}", method)
+        if name in awaited:
+            yield f"\nWith asyncio, use `{awaited[name]}`."
 
 
 def _entry(name: str, value: Any) -> Iterator[str]:
@@ -93,7 +114,8 @@ def _entry(name: str, value: Any) -> Iterator[str]:
 def _text(name: str, value: Any) -> Iterator[str]:
     if not (inspect.isclass(value) and issubclass(value, BaseException)):
         yield f"```text\n{_signature(name, value)}\n```"
-    yield from _markdown(inspect.getdoc(value) or "")
+    docstring = _NAME.sub("", inspect.getdoc(value) or "")
+    yield from _markdown(_OPTIONS.sub(lambda found: found[1] and "\n`options`: ", docstring))
 
 
 def _signature(name: str, value: Any) -> str:
@@ -106,7 +128,7 @@ def _signature(name: str, value: Any) -> str:
     ]
     text = name + str(inspect.Signature(parameters)).replace("Ellipsis", "...")
     if isinstance(result := signature.return_annotation, str) and result not in ("None", "Any"):
-        text += f" -> {result}"
+        text += f" -> {result.replace('builtins.', '')}"
     return textwrap.fill(text, 92, subsequent_indent="    ", break_long_words=False)
 
 

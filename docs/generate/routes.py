@@ -15,7 +15,18 @@ See [HTTP API](http.md) for authentication, conventions and errors, and a server
 `/api/v1/openapi.json` for parameters and fields.
 
 Each route lists its operation, which you can pass to `grampus token create --only`,
-and the [role](roles.md) that it needs."""
+and the [role](roles.md) that it needs.
+
+| Where a role is for | You need it for |
+|---|---|"""
+#: Short forms for the subjects that many routes have. The introduction explains them.
+_SUBJECTS = {
+    On.LIST: "anything (filtered)",
+    On.OWN: "your kernels",
+    On.KEY: "the key",
+    On.NOTE: "the note",
+    On.FILE: "the file",
+}
 
 
 def lines() -> Iterator[str]:
@@ -36,6 +47,7 @@ def lines() -> Iterator[str]:
     ]
 
     yield _INTRODUCTION
+    yield from (f"| {short} | {on.value} |" for on, short in _SUBJECTS.items())
     for name, rows in sections.items():
         yield f"\n## {name.capitalize()}"
         yield "| Route | Operation | Role |\n|---|---|---|"
@@ -44,10 +56,11 @@ def lines() -> Iterator[str]:
 
 def _row(route: str, operation: str, summary: str) -> str:
     rule = RULES[operation]
+    subject = _SUBJECTS.get(rule.on, rule.on.value)
     if rule.on in (On.OPEN, On.CALLER):
-        role = rule.on.value
+        role = subject
     elif rule.tasks is rule.role:
-        role = f"{rule.role} for {rule.on.value}"
+        role = f"{rule.role} for {subject}"
     else:
-        role = f"{rule.role}, or a task, for {rule.on.value}"
+        role = f"{rule.role}, or a task, for {subject}"
     return f"| `{route}` | {summary} (`{operation}`) | {role} |"
