@@ -58,9 +58,9 @@ def is_warning(finding: str) -> bool:
     return finding.startswith(WARNING_PREFIX)
 
 
-def describe_status(path: str, status: int) -> str:
+def describe_status(request: str, status: int) -> str:
     """Begins the reason with which a worker reports a failed health check."""
-    return f"GET {path}{_RETURNED}{status}"
+    return f"{request}{_RETURNED}{status}"
 
 
 def is_unavailable(reason: str) -> bool:

@@ -109,7 +109,7 @@ async def _get(sock: socket.socket, endpoint: EndpointRecord, listener: Listener
     if int(code) < 400:
         listener.warning = _warning(answer + rest)
         return ""
-    text = describe_status(endpoint.http, int(code))
+    text = describe_status(f"GET {endpoint.http}", int(code))
     return f"{text}: {reason}" if (reason := _reason(answer + rest)) else text
 
 
