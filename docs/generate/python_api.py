@@ -73,6 +73,7 @@ def lines() -> Iterator[str]:
 def _client() -> Iterator[str]:
     yield from _text("Client", grampus.Client)
     yield from _methods("Client", grampus.Client)
+    seen: dict[str, str] = {}
     with grampus.Client("http://127.0.0.1:9", token="unused") as client:
         for name in dir(client):
             declared = getattr(grampus.Client, name, None)
@@ -82,7 +83,7 @@ def _client() -> Iterator[str]:
                 if part.__module__.startswith("grampus."):
                     yield f"\n## Client.{name}"
                     yield from _markdown(inspect.getdoc(part) or "")
-                    yield from _methods(f"Client.{name}", part)
+                    yield from _methods(f"Client.{name}", part, seen)
         examples = {x for x in _methods("", type(client.kv)) if x.startswith("```python")}
     yield "\n## What the recipes return"
     for kind in (Registration, Members, Lock, Session, WriteQueue, Subscription):
@@ -95,13 +96,18 @@ def _client() -> Iterator[str]:
         yield from _methods(kind.__name__, kind)
 
 
-def _methods(prefix: str, kind: type) -> Iterator[str]:
+def _methods(prefix: str, kind: type, seen: dict[str, str] | None = None) -> Iterator[str]:
+    """`seen` maps each text to its first method, to which others with that text refer."""
+    seen = {} if seen is None else seen
     methods = inspect.getmembers(kind, inspect.isfunction)
     described = {name: each for name, each in methods if not name.startswith("_") and each.__doc__}
     awaited = {m[1]: name for name, x in described.items() if (m := _AWAITED.fullmatch(x.__doc__))}
     for name, method in described.items():
-        if name not in awaited.values():
-            yield from _entry(f"{prefix}.{name}", method)
+        path = f"{prefix}.{name}"
+        if (first := seen.setdefault("".join(_text(name, method)), path)) != path:
+            yield f"\n### `{path}`\nWorks like [`{first}`](#{first.lower().replace('.', '')})."
+        elif name not in awaited.values():
+            yield from _entry(path, method)
         if name in awaited:
             yield f"\nWith asyncio, use `{awaited[name]}`."
 
