@@ -86,6 +86,14 @@ def test_numpy_scalars_and_times_are_pickled() -> None:
         assert not is_json({"a": value})
 
 
+@pytest.mark.parametrize("wrap", [lambda value: [value], lambda value: {"a": value}])
+def test_json_may_be_nested_up_to_the_limit(wrap) -> None:
+    value = 1
+    for _ in range(DEPTH_LIMIT):
+        value = wrap(value)
+    assert (is_json(value), is_json(wrap(value))) == (True, False)
+
+
 def test_depth_and_cycles_have_an_end() -> None:
     deep: list[Any] = []
     for _ in range(DEPTH_LIMIT + 1):

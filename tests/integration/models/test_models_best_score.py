@@ -6,11 +6,15 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+from msgspec.structs import replace
 
+from grampus.domain.model import Manifest, ModelFormat
 from grampus.errors import Refused
 from grampus.sdk.client import Client
 from grampus.sdk.models import updating
 from grampus.sdk.models.best_score import find_objection
+from grampus.sdk.models.loaded import refuse_other_releases
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.judging import Score
 from tests.integration.cli_node import found
 
@@ -158,3 +162,10 @@ def test_load_refuses_packages_that_change_answers(models, monkeypatch, capsys, 
     monkeypatch.setenv("GRAMPUS_GUARDED", "false")
     models.load("m@prod")
     assert ("was made with" in capsys.readouterr().err) == is_refused
+
+
+def test_an_onnx_model_loads_whatever_has_trained_it():
+    manifest = Manifest(ModelFormat.ONNX, (), "m.onnx", None, ("pandas==1.5.3",))
+    refuse_other_releases(manifest)
+    with pytest.raises(TaskFailure, match="was made with"):
+        refuse_other_releases(replace(manifest, format=ModelFormat.SKLEARN))

@@ -95,3 +95,14 @@ def test_the_copy_of_a_home_folder_has_limits(tmp_path, monkeypatch, entries, si
     write(tmp_path / "home", "a", "b", "in/c", "in/d", size=3)
     found = home.copy_home(tmp_path / "home", tmp_path / "copy")
     assert (found and list(map(str, found))) == left
+
+
+def test_deleted_files_leave_out_caches_datasets_and_what_nobody_has_touched(tmp_path):
+    for name in ("a.csv", "in/b.csv", "__pycache__/a.pyc", "data/day=1/c.csv", "kept.csv"):
+        (path := tmp_path / "source" / name).parent.mkdir(parents=True, exist_ok=True)
+        path.touch()
+    (tmp_path / "copy").mkdir()
+    (tmp_path / "copy/kept.csv").touch()
+    places = f"{tmp_path}/copy", f"{tmp_path}/source", ["data"]
+    assert sorted(file_tree.deleted_files(*places, None)) == ["a.csv", "in/b.csv"]
+    assert list(file_tree.deleted_files(*places, ["/in"])) == ["in/b.csv"]
