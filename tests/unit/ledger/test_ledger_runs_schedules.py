@@ -14,6 +14,7 @@ from grampus.ids import run_id_of_key
 from grampus.ledger import versions
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.ledger import Ledger
+from grampus.ledger.runs.apply.overlap import is_overlap_skip
 from grampus.ledger.runs.apply.workflows.schedules import MAX_QUEUED_RUNS
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
@@ -236,6 +237,7 @@ def test_overlap_skip_looks_at_manual_runs_too() -> None:
     book.submit("r1")
     assert book.fire(100) == "skipped"
     assert book.reason() == "overlap: run r1 is RUNNING"
+    assert is_overlap_skip(book.reason())
     book.end("r1")
     assert book.fire(200) == "run"
     assert book.ticks() == [(100, 100, 1, "skipped"), (200, 200, 1, "run")]
