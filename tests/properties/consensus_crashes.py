@@ -21,7 +21,7 @@ def play(image: bytes, changes: list[Change]) -> bytes:
         if kind == "cut":
             out = out[:at].ljust(at, b"\0")
         else:
-            out = out.ljust(at, b"\0")
+            out += bytes(max(at - len(out), 0))  # In place: `ljust` would copy it for each write.
             out[at : at + len(data)] = data
     return bytes(out)
 
