@@ -40,9 +40,9 @@ _OPTIONS = re.compile(
     r" the\s+task over. Templates see the current element as `{{ item }}`\.( ?)"
 )
 _INTRODUCTIONS = {
-    "Task types": "Unless a type says otherwise, its `options` are those of `TaskFunction.options`"
-    " except `python`,\nplus `map`: a list to run the task over. Templates see the current element"
-    " as `{{ item }}`.\n"
+    "Task types": "Unless a type says otherwise, `options` can be anything that"
+    " `TaskFunction.options` takes, except `python`.\nYou can also pass `map`, a list to run the"
+    " task over. Templates see the current element as `{{ item }}`.\n"
     '`name` defaults to the name of the type: "shell", then "shell_2", and so on.'
 }
 #: The whole docstring of a method that only differs from another in being awaited.

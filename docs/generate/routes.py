@@ -15,13 +15,13 @@ See [HTTP API](http.md) for authentication, conventions and errors, and a server
 `/api/v1/openapi.json` for parameters and fields.
 
 Each route lists its operation, which you can pass to `grampus token create --only`,
-and the [role](roles.md) that it needs.
+and the [role](roles.md) that it needs. The last column uses these short forms:
 
-| Where a role is for | You need it for |
+| Short form | What your role has to cover |
 |---|---|"""
 #: Short forms for the subjects that many routes have. The introduction explains them.
 _SUBJECTS = {
-    On.LIST: "anything (filtered)",
+    On.LIST: "visible items",
     On.OWN: "your kernels",
     On.KEY: "the key",
     On.NOTE: "the note",

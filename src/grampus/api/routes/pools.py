@@ -51,7 +51,7 @@ async def get_pools(backend: TheBackend, rights: TheRights) -> PoolList:
 @router.get(
     "/pools/{name}",
     operation_id="getPool",
-    summary="Show a pool: who has places, and how many tasks wait",
+    summary="Show which tasks use a pool, and how many are waiting",
     responses=responses("not-found"),
 )
 @may_be_heavy
