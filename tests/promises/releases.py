@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 CHECKOUT = Path(__file__).parents[2]
-NEWEST = "6ac7642"
+NEWEST = "f225d62"
 #: No test opens an earlier release's console.
 _LEFT_OUT = [":(exclude)grampus/console/static"]
 

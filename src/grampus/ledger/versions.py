@@ -80,11 +80,11 @@ from grampus.ledger.vault import handlers as vault
 from grampus.ledger.windows import handlers as windows
 
 #: The version of the previous release. Only `migrations/` knows the ones before it.
-OLDEST_APPLIED = 14
+OLDEST_APPLIED = 15
 #: The newest version that is released. Handlers and scripts of a later one may still change.
-RELEASED = 14
+RELEASED = 15
 #: The newest version that this program knows.
-NEWEST = 15
+NEWEST = 16
 #: What is added to the handlers of runs. Each subject wraps those above it, so the order decides
 #: the revisions of events, and never changes for subjects of a released version.
 SUBJECTS: tuple[Subject, ...] = (

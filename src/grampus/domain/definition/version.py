@@ -7,6 +7,6 @@ a module of its own because a warden must import as little as possible.
 
 from __future__ import annotations
 
-DEFINITIONS_VERSION = 15
+DEFINITIONS_VERSION = 16
 #: That of the previous release. Older workers and wardens are refused.
-OLDEST_DEFINITIONS, OLDEST_RELEASE = 14, "0.7"
+OLDEST_DEFINITIONS, OLDEST_RELEASE = 15, "0.8"

@@ -11,7 +11,7 @@ from grampus.storage.sqlite import Database
 from grampus.storage.sqlite.migrations import schema_version
 
 #: The releases whose rules are gone, by their apply versions.
-_RELEASES = {1: "0.1", 9: "0.2", 10: "0.3", 11: "0.4", 12: "0.5", 13: "0.6"}
+_RELEASES = {1: "0.1", 9: "0.2", 10: "0.3", 11: "0.4", 12: "0.5", 13: "0.6", 14: "0.7"}
 
 
 def release_of(version: int) -> str:
