@@ -32,7 +32,7 @@ help:
 demo: $(VENV)/demo.stamp
 	@$(BIN)/python examples/flights/demo.py
 
-## ruff and the quick tests, in three minutes (ONLY=word for matching tests of every tier, JOBS=number of processes)
+## ruff, the ledger's rules and a story for each feature, in three minutes (ONLY=word for matching tests of every tier, JOBS=number of processes)
 ifeq ($(ONLY),)
 test: style
 	@$(QUICKLY) --tier quick $(if $(RESUME),--resume)
@@ -107,12 +107,12 @@ clean:
 	rm -rf $(VENV) console/node_modules demo bench-results .mypy_cache .ruff_cache .pytest_cache .hypothesis build dist raft/target raft/Cargo.lock
 
 ### More tests
-.PHONY: test-slow test-peers test-older-airflows test-platforms costs lowest fuzz
+.PHONY: test-slow test-peers test-older-airflows test-platforms durations lowest fuzz
 .PHONY: soak soak-node soak-cluster soak-illnesses soak-healthy soak-heavy soak-lifetime
 
 # These checks run beside the tests, which often wait.
 CHECKS = lint docs $(if $(RAFT),raft) $(if $(filter true,$(CI)),lowest)
-## types, imports, docs and the slow tests: crashes, clusters, browsers, models, Airflow
+## types, imports, docs and the slow tests: other packages, crashes, clusters, browsers, models, Airflow
 test-slow: $(DEV)
 	@$(SUBMAKE) --jobs 2 $(NEEDS_OF_CI)
 	@scripts/beside.sh $(VENV)/checks.log "$(SUBMAKE) --keep-going $(CHECKS)" $(SLOWLY) --tier slow $(if $(RESUME),--resume)
@@ -132,10 +132,9 @@ test-older-airflows: $(DEV) needs-raft needs-airflow
 test-platforms: needs-guests
 	@$(PYTEST) tests/platforms -o python_files='check_*.py' -vv --timeout=0 --basetemp=build/platforms/guests -k "$(ONLY)"
 
-## measure new test files, and put them into a tier (ONLY=word to measure files again, ONLY=tests/ for all)
-costs: $(DEV)
-	@$(if $(ONLY),$(SUBMAKE) $(filter-out needs-spark needs-kubernetes,$(NEEDS_OF_ONLY)))
-	@$(QUICKLY) --record --tier $(if $(ONLY),all --only "$(ONLY)",new)
+## record how long each test file took in its last run, which balances the order and the shards
+durations: $(DEV)
+	@$(BIN)/python -m tests.tiers.results
 
 ## try the lowest allowed version of every library, together
 lowest: | $(BIN)/uv
@@ -147,8 +146,8 @@ fuzz: $(call stamps,dev serving)
 	@$(INSTALL) atheris
 	@$(BIN)/python -m tests.fuzz --minutes $(or $(MINUTES),10) $(FUZZ)
 
-## a busy node and cluster under faults, for SOAK minutes each (default 10), then the random tests with many more examples
-soak: $(DEV) $(RAFT)
+## a busy node and cluster under faults, for SOAK minutes each (default 10), then more seeds, limits and repeated variants
+soak: $(DEV) $(NEEDS_OF_CI)
 	@$(SUBMAKE) --jobs 1 soak-node soak-cluster soak-illnesses soak-healthy soak-heavy
 	@SOAK=$(or $(SOAK),10) $(PYTEST) --tier soak --hypothesis-profile=soak --timeout=0
 
@@ -199,6 +198,6 @@ release-plan: $(DEV)
 test-release: $(call stamps,dev raft) $(NEEDS_OF_CI) $(SPARK)
 	@exec $(RELEASE) run $(PART) --since "$(SINCE)" --redo "$(REDO)"
 
-## check that the shards have passed and add up, and refresh the recorded costs
+## check that the shards have passed and add up, and refresh their durations
 release-report: $(DEV)
 	@$(RELEASE) report $(PART)

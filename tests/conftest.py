@@ -114,10 +114,8 @@ def _refuse_missing_import(report):
     one would never run."""
     if _IS_CI and report.skipped and "could not import" in str(report.longrepr):
         report.outcome = "failed"
-        report.longrepr = (
-            f"{report.longrepr[2]}. Give the test a marker from tests/support/requirements.py, and"
-            " run: make costs ONLY=its_file"
-        )
+        advice = "Give the test a marker from tests/support/requirements.py"
+        report.longrepr = f"{report.longrepr[2]}. {advice}"
 
 
 @pytest.hookimpl(wrapper=True, trylast=True)

@@ -95,8 +95,7 @@ jobs:
           name: report
           path: |
             build/release/*/report.txt
-            tests/tiers/manifest.txt
-            tests/tiers/release/durations.txt
+            tests/tiers/durations.txt
           overwrite: true
 
   wheels:

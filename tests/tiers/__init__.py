@@ -1,1 +1,1 @@
-"""Sorts the test files into tiers by their recorded cost, and runs a tier."""
+"""Sorts the test files into tiers by their folders and markers, and runs a tier."""

@@ -1,4 +1,4 @@
-"""The pytest plugin behind `make test`, `make test-all`, `make test-peers` and `make costs`."""
+"""The pytest plugin behind `make test`, `make test-all`, `make test-peers` and `make soak`."""
 
 import os
 import time
@@ -8,11 +8,17 @@ from collections import Counter, defaultdict
 import pytest
 
 from tests.support.requirements import REQUIREMENTS
-from tests.tiers import manifest, rotation, scaling, selection
+from tests.tiers import manifest, rotation, selection
 from tests.tiers.cpu_time import CpuTime
 from tests.tiers.results import Result, Results, fingerprint
 
-RECORDED_MARKERS = {*REQUIREMENTS, "database", rotation.MARKER, *manifest.OUTSIDE_CI}
+#: The markers by which tiers other than CI's find their files.
+_SELECTING = {rotation.MARKER, *manifest.OUTSIDE_CI}
+_REST = """\
+Left to `make test-all`: the other packages' unit tests, crashes, clusters, browsers, models and
+Airflow; also mypy, import-linter and the docs.
+Left to `make test-peers`: tests with heavy programs such as Spark.
+To run the tests of one subject from every tier: make test ONLY=word"""
 
 
 def pytest_addoption(parser):
@@ -22,13 +28,12 @@ def pytest_addoption(parser):
     group.addoption(
         "--resume", action="store_true", help="skip files that have passed on this very tree"
     )
-    group.addoption("--record", action="store_true", help="write the costs into the manifest")
 
 
 def pytest_configure(config):
     if not config.option.tier:
-        if config.option.only or config.option.resume or config.option.record:
-            raise pytest.UsageError("--only, --resume and --record need --tier, such as --tier all")
+        if config.option.only or config.option.resume:
+            raise pytest.UsageError("--only and --resume need --tier, such as --tier all")
         return
     if config.args_source == pytest.Config.ArgsSource.ARGS or config.option.setuponly:
         # A part of a file would count as the whole.
@@ -54,33 +59,24 @@ def pytest_collection_modifyitems(config, items):
         items[:] = [item for item in items if not item.get_closest_marker("more_seeds")]
 
 
-def _manifest_of(config):
-    return config.rootpath / manifest.MANIFEST.relative_to(manifest.ROOT)
-
-
 def _plan(config):
     """Selects the files. The main process does it once, and tells the others."""
     root, option = config.rootpath, config.option
-    costs, results = manifest.read(_manifest_of(config)), Results(root).latest()
+    costs, results = manifest.read_durations(root), Results(root).latest()
     Results(root).replace(results.values())
     files = manifest.files_with(option.only, root) if option.only else manifest.files_of_tests(root)
-    files = [file for file in files if selection.belongs_to(option.tier, file, costs.get(file))]
+    files = [file for file in files if selection.belongs_to(option.tier, file, root)]
     if option.only and not files:
-        raise pytest.UsageError(
-            f"no test of this tier has {option.only!r} in its path or its name;"
-            " tests/tiers/manifest.txt lists the files"
-        )
-    if option.record and files:
-        files += [file for file in scaling.REFERENCES if file in costs]
+        raise pytest.UsageError(f"no test of this tier has {option.only!r} in its path or its name")
     tree, passed = fingerprint(root), []
     if tree:
         # Passing with one choice of variants says nothing about another that you ask for.
         tree += os.environ.get("ROTATION", "")
-    if option.resume and option.tier == "quick" and selection.has_ended(costs, results, tree):
+    if option.resume and option.tier == "quick" and selection.has_ended(root, results, tree):
         Results(root).replace([])
     elif option.resume and os.environ.get("CI") != "true":
         passed = [file for file in files if selection.has_passed(results.get(file), tree)]
-    rotates = option.record or (option.tier in ("quick", "slow") and not option.only)
+    rotates = option.tier in ("quick", "slow") and not option.only
     return {
         "turn": rotation.current_turn(root) if rotates else None,
         "files": selection.in_order(set(files) - set(passed), costs, results),
@@ -103,9 +99,8 @@ class TierRun:
         self._results = Results(self._root)
         self._cpu_time = CpuTime()
         config.add_cleanup(self._cpu_time.close)
-        #: By file: the cases that CI runs, the markers of all cases, and what has run so far.
+        #: By file: the cases that CI runs, and what has run so far.
         self._cases_of_ci = defaultdict(set)
-        self._markers = defaultdict(set)
         self._finished = defaultdict(set)
         self._cpu, self._wall = Counter(), Counter()
         self._outcomes = {}
@@ -137,7 +132,7 @@ class TierRun:
         compile half of them each. A module or folder that is skipped as a whole is noted here,
         because it has no cases."""
         report = yield
-        if report.skipped and not self._option.record:
+        if report.skipped:
             for file in self._plan["files"]:
                 if (self._root / file).is_relative_to(collector.path):
                     self._note(file, "incomplete")
@@ -147,14 +142,20 @@ class TierRun:
 
     @pytest.hookimpl(wrapper=True)
     def pytest_collection_modifyitems(self, items):
+        markers_by_file = defaultdict(set)
         left_out = rotation.left_out(items, self._plan["turn"])
         items[:] = [item for item in items if item.nodeid not in left_out]
         for item in items:
-            markers = {marker.name for marker in item.iter_markers()} & RECORDED_MARKERS
-            self._markers[self._file_of(item)] |= markers
+            file, markers = self._file_of(item), {marker.name for marker in item.iter_markers()}
+            markers_by_file[file] |= markers & _SELECTING
             if markers.isdisjoint(manifest.OUTSIDE_CI):
-                self._cases_of_ci[self._file_of(item)].add(item.nodeid)
-        for file in self._markers:
+                self._cases_of_ci[file].add(item.nodeid)
+        for file, markers in markers_by_file.items():
+            if markers and (hidden := markers - manifest.markers_of(file, self._root)):
+                raise pytest.UsageError(
+                    f"{file} gets the marker {min(hidden)} from elsewhere, so its tier wouldn't"
+                    " find it; add that decorator to tests/tiers/manifest.py"
+                )
             if not self._cases_of_ci[file]:
                 self._note(file, "incomplete")
         result = yield
@@ -163,15 +164,14 @@ class TierRun:
 
     def _is_wanted(self, item):
         tier = self._option.tier
-        is_reference = self._option.record and self._file_of(item) in scaling.REFERENCES
-        if self._option.only not in item.nodeid and not is_reference:
+        if self._option.only not in item.nodeid:
             return False
         if item.get_closest_marker("peers"):
-            return tier in ("peers", "all") and not self._option.record
+            return tier in ("peers", "all")
         if any(map(item.get_closest_marker, manifest.SOAK_MARKERS)):
             # Cases that are only for `make soak` run with ONLY if their file has no others.
             is_alone = not self._cases_of_ci[self._file_of(item)]
-            return tier == "soak" or (tier == "all" and is_alone and not self._option.record)
+            return tier == "soak" or (tier == "all" and is_alone)
         return tier != "peers" or bool(item.get_closest_marker(rotation.MARKER))
 
     @pytest.hookimpl(wrapper=True)
@@ -209,8 +209,7 @@ class TierRun:
         return item.path.relative_to(self._root).as_posix()
 
     def _note(self, file, outcome):
-        cases, markers = len(self._cases_of_ci[file]), tuple(sorted(self._markers[file]))
-        cost = manifest.Cost(self._cpu[file], self._wall[file], cases, markers)
+        cost = manifest.Cost(self._cpu[file], self._wall[file], len(self._cases_of_ci[file]))
         self._results.add(Result(file, self._plan["tree"], self._plan["run"], outcome, cost))
 
     def pytest_sessionfinish(self, session, exitstatus):
@@ -218,33 +217,11 @@ class TierRun:
             return
         for file in self._failed.intersection(self._plan["files"]):
             self._note(file, "failed")
-        has_nothing_to_do = not self._plan["files"] or self._option.record
-        if exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and has_nothing_to_do:
+        if exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and not self._plan["files"]:
             session.exitstatus = pytest.ExitCode.OK
-        if self._option.record:
-            self._record()
 
     def _this_run(self):
         return [each for each in self._results.latest().values() if each.run == self._plan["run"]]
-
-    def _record(self):
-        path, existing = _manifest_of(self._config), set(manifest.files_of_tests(self._root))
-        costs = {file: cost for file, cost in manifest.read(path).items() if file in existing}
-        measured = {}
-        for result in self._this_run():
-            # If cases were skipped, the cost is too low, but it is better than none.
-            is_first = result.outcome == "incomplete" and result.file not in costs
-            is_outside_ci = result.outcome == "incomplete" and result.cost.cases == 0
-            if result.outcome == "passed" or is_outside_ci or is_first:
-                measured[result.file] = result.cost
-        path.write_text(manifest.render(costs | scaling.scaled(measured, costs)))
-        write = self._config.get_terminal_writer().line
-        if factor := scaling.factor_for(measured, costs):
-            write(f"\nBy the reference files, a second here counts as {factor:.2f} s.")
-        elif measured:
-            write("\nNothing is recorded: every reference file has failed or changed.", red=True)
-        for file in sorted(set(self._plan["files"]) - set(measured)):
-            write(f"\nNot recorded: {file}. All its tests have to run and pass.", yellow=True)
 
     @pytest.hookimpl(trylast=True)
     def pytest_unconfigure(self):
@@ -256,8 +233,7 @@ class TierRun:
         if cpu:
             write(f"Tier {self._option.tier}: these tests took {cpu:,.0f} s of CPU time.")
         if self._option.tier == "quick" and not self._option.resume:
-            for line in selection.describe_rest(manifest.read(_manifest_of(self._config))):
-                write(line)
+            write(_REST)
 
 
 def _lacks_something(report):

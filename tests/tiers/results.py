@@ -1,7 +1,7 @@
 """The outcome and the cost of each test file that has run, kept in `build/test-results.jsonl`.
 
 Each process of pytest appends a line when it finishes a file, so an interrupted run loses only the
-files that were running.
+files that were running. `make durations` runs this module, which copies the costs into the table.
 """
 
 import hashlib
@@ -10,7 +10,7 @@ import os
 import subprocess
 from typing import NamedTuple
 
-from tests.tiers.manifest import Cost
+from tests.tiers.manifest import ROOT, Cost, update_durations
 
 
 class Result(NamedTuple):
@@ -38,10 +38,10 @@ class Results:
         found = {}
         for line in self.path.read_text().splitlines() if self.path.exists() else ():
             try:
-                file, tree, run, outcome, (cpu, wall, cases, markers) = json.loads(line)
+                file, tree, run, outcome, (cpu, wall, cases, _) = json.loads(line)
             except ValueError:
                 continue
-            found[file] = Result(file, tree, run, outcome, Cost(cpu, wall, cases, tuple(markers)))
+            found[file] = Result(file, tree, run, outcome, Cost(cpu, wall, cases))
         return found
 
     def replace(self, results):
@@ -63,3 +63,15 @@ def fingerprint(root, without=()):
         if path.is_file() and os.fsdecode(name) not in without:
             digest.update(name + b"\0" + hashlib.sha256(path.read_bytes()).digest())
     return digest.hexdigest()[:16] if names else ""
+
+
+def record_durations(root):
+    """Returns for how many files it did. A failed or skipped case would make a cost too low."""
+    results = Results(root).latest().values()
+    measured = {each.file: each.cost for each in results if each.outcome == "passed"}
+    update_durations(measured, root)
+    return len(measured)
+
+
+if __name__ == "__main__":
+    print(f"Recorded the durations of {record_durations(ROOT):,} files from their last run.")

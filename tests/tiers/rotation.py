@@ -40,11 +40,6 @@ def _groups(items):
     return groups
 
 
-def shares(items):
-    """Returns in what part of all turns each rotating case runs."""
-    return {test: 1 / len(variants) for variants in _groups(items).values() for test in variants}
-
-
 def left_out(items, turn):
     """Returns the IDs of the cases that don't run in this turn."""
     if turn is None:

@@ -1,22 +1,32 @@
 """Decides which test files run, and in which order."""
 
-from tests.tiers.manifest import SOAK_MARKERS, tier_of
+from tests.support.requirements import REQUIREMENTS
+from tests.tiers.manifest import ROOT, SOAK_MARKERS, files_of_tests, is_in_ci, markers_of
 
-#: The values of `--tier`. A file that the manifest lacks is `new`, and also runs as a quick one.
-TIERS = ("quick", "slow", "peers", "soak", "new", "all")
+#: The values of `--tier`.
+TIERS = ("quick", "slow", "peers", "soak", "all")
+#: What `make test` runs. All other folders are slow.
+QUICK_FOLDERS = (
+    "tests/scenarios/",
+    "tests/stories/",
+    "tests/unit/harness/",
+    "tests/unit/ledger/",
+)
+#: What CI leaves to `make test-all` in any folder, because it needs more than Python.
+PROGRAM_MARKERS = frozenset({*REQUIREMENTS, "database"})
 _RANDOM_FOLDERS = ("tests/properties/", "tests/simulation/")
 
 
-def belongs_to(tier, file, cost):
+def belongs_to(tier, file, root=ROOT):
     if tier == "all":
         return True
-    if cost is None:
-        return tier in ("new", "quick")
+    markers = markers_of(file, root)
     if tier == "peers":
-        return "peers" in cost.markers or "rotates" in cost.markers
+        return "peers" in markers or "rotates" in markers
     if tier == "soak":
-        return is_soaked(file, cost.markers)
-    return tier_of(file, cost) == tier
+        return is_soaked(file, markers)
+    is_quick = file.startswith(QUICK_FOLDERS) and markers.isdisjoint(PROGRAM_MARKERS)
+    return is_quick == (tier == "quick") and is_in_ci(file, root)
 
 
 def is_soaked(file, markers):
@@ -27,11 +37,11 @@ def has_passed(result, tree):
     return bool(tree) and result is not None and (result.tree, result.outcome) == (tree, "passed")
 
 
-def has_ended(costs, results, tree):
+def has_ended(root, results, tree):
     """Returns whether the last run ended without a failure, so that there is nothing to resume."""
     outcomes = {file: result.outcome for file, result in results.items() if result.tree == tree}
-    files = [file for file, cost in costs.items() if tier_of(file, cost) in ("quick", "slow")]
-    return all(outcomes.get(file) in ("passed", "incomplete") for file in files)
+    ended = {file for file, outcome in outcomes.items() if outcome in ("passed", "incomplete")}
+    return not any(is_in_ci(file, root) for file in files_of_tests(root) if file not in ended)
 
 
 def in_order(files, costs, results):
@@ -43,21 +53,3 @@ def in_order(files, costs, results):
         return not has_failed, -costs[file].wall if file in costs else 0, file
 
     return sorted(files, key=rank)
-
-
-def describe_rest(costs):
-    """Returns the last lines of `make test`."""
-
-    def of_tier(tier):
-        return [cost for file, cost in costs.items() if tier_of(file, cost) == tier]
-
-    slow = of_tier("slow")
-    with_peers = [cost for cost in costs.values() if "peers" in cost.markers]
-    return [
-        f"Left to `make test-all`: {sum(cost.cases for cost in slow):,} slower tests in"
-        f" {len(slow)} files ({sum(cost.cpu for cost in slow) / 60:.0f} minutes of CPU time), with"
-        " crashes, clusters, browsers, models and Airflow; also mypy, import-linter and the docs.",
-        f"Left to `make test-peers`: tests with heavy programs such as Spark, in {len(with_peers)}"
-        " files.",
-        "To run the tests of one subject from every tier: make test ONLY=word",
-    ]

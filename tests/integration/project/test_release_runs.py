@@ -8,11 +8,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from tests.integration.project.test_tier_runs import CONFIG, ROTATING, Checkout
+from tests.integration.project.test_tier_runs import CONFIG, COSTS, ROTATING, Checkout
 from tests.tiers import manifest
 from tests.tiers.release import runner
 from tests.tiers.release.__main__ import main
-from tests.tiers.release.costs import DURATIONS, Costs
+from tests.tiers.release.costs import Costs
 from tests.tiers.release.earlier import current_commit
 from tests.tiers.release.suites import MAKE, Suite, all_suites, jobs_of, tiers
 
@@ -20,8 +20,6 @@ from tests.tiers.release.suites import MAKE, Suite, all_suites, jobs_of, tiers
 class Candidate(Checkout):
     def __init__(self, root):
         super().__init__(root)
-        (root / DURATIONS).parent.mkdir()
-        (root / DURATIONS).touch()
         # Otherwise pytest would scan its own modules for garbage several times at its end.
         (root / "conftest.py").write_text("import gc; gc.freeze()")
         self.commit()
@@ -62,13 +60,10 @@ def test_the_shards_add_up_although_the_costs_are_refreshed_between_them(checkou
     (checkout.root / "pytest.ini").write_text(f"{CONFIG}filterwarnings = error")
     checkout.write("new", ROTATING + "@pytest.mark.peers\ndef test_unlisted(): pass")
     ran = checkout.release("run --shard 2/2")
-    assert manifest.read(checkout.manifest)["tests/test_long.py"].cpu == 90
+    assert manifest.read_durations(checkout.root) == COSTS
     checkout.release("report", 1)
-    assert "Not run (1):\n  peers:tests/test_cheap.py\n" in checkout.report
-    costs = manifest.read(checkout.manifest)
-    assert costs["tests/test_long.py"].cpu < 90
-    assert costs["tests/test_new.py"][2:] == (4, ("peers", "rotates"))
-    assert "soak:tests/test_cheap.py" in (checkout.root / DURATIONS).read_text()
+    assert "Not run (2):\n  peers:tests/stories/test_cheap.py\n" in checkout.report
+    assert "peers:tests/test_new.py" in manifest.read_durations(checkout.root)
 
     ran += checkout.release("run --shard 1/2")
     ran.remove("cheap")  # The soak repeats it.
@@ -147,7 +142,7 @@ def test_commands_are_jobs_too(checkout, no_collection):
     checkout.release("run --missing root,exit", 1, suites)
     assert "4 jobs: 1 passed, 1 skipped, 0 not run, 2 failed" in checkout.report
     assert "Not run (1):\n  pytest's collection" in checkout.report
-    assert re.fullmatch(r"#.*\n +[\d.]+ good\n", (checkout.root / DURATIONS).read_text())
+    assert manifest.read_durations(checkout.root).keys() - COSTS.keys() == {"good"}
 
 
 @pytest.mark.raft

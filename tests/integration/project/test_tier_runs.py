@@ -6,9 +6,9 @@ import sys
 
 import pytest
 
-from tests.tiers import manifest, rotation, scaling, selection
+from tests.tiers import manifest, rotation, selection
 from tests.tiers.manifest import Cost
-from tests.tiers.results import Result, fingerprint
+from tests.tiers.results import Result, fingerprint, record_durations
 
 CONFIG = "[pytest]\ntestpaths = tests\nmarkers =\n  peers\n  more_seeds\n  airflow\n  rotates\n"
 #: pytest collects garbage several times at its end. This lets it skip its own modules.
@@ -41,7 +41,7 @@ def test_moody():
 """,
 }
 COSTS = {
-    "tests/test_cheap.py": Cost(0.1, 0.1, 1, ("more_seeds", "peers")),
+    "tests/stories/test_cheap.py": Cost(0.1, 0.1, 1),
     "tests/test_long.py": Cost(90, 90, 1),
     "tests/test_moody.py": Cost(5, 5, 2),
 }
@@ -49,18 +49,20 @@ COSTS = {
 
 class Checkout:
     def __init__(self, root):
-        self.root, self.manifest = root, root / "tests/tiers/manifest.txt"
-        self.manifest.parent.mkdir(parents=True)
-        self.manifest.write_text(manifest.render(COSTS))
+        self.root = root
+        (root / "tests/tiers").mkdir(parents=True)
+        (root / "tests/stories").mkdir()
         (root / "build").mkdir()
         (root / "pytest.ini").write_text(CONFIG)
         (root / ".gitignore").write_text("build/\n__pycache__/\n")
         for name, text in FILES.items():
             self.write(name, text)
+        manifest.update_durations(COSTS, root)
         subprocess.run(["git", "init", "-q"], cwd=root, check=True)
 
     def write(self, name, text):
-        (self.root / f"tests/test_{name}.py").write_text(HEAD + text)
+        folder = "tests/stories" if name == "cheap" else "tests"
+        (self.root / folder / f"test_{name}.py").write_text(HEAD + text)
 
     def run(self, *options, exit_code=0, **variables):
         """Returns the names of the tests that ran, without their prefix."""
@@ -87,11 +89,11 @@ def checkout(tmp_path):
     return Checkout(tmp_path)
 
 
-def test_each_tier_runs_its_own_cases_and_a_new_file_counts_as_quick(checkout):
+def test_each_tier_runs_its_own_cases_and_a_new_file_needs_no_entry(checkout):
     checkout.write("new", "def test_new(): pass")
-    assert checkout.run("--tier", "quick") == ["cheap", "new"]
-    assert "Left to `make test-all`: 3 slower tests in 2 files" in checkout.output
-    assert checkout.run("--tier", "slow") == ["long", "first", "moody"]
+    assert checkout.run("--tier", "quick") == ["cheap"]
+    assert "Left to `make test-all`" in checkout.output
+    assert checkout.run("--tier", "slow") == ["long", "first", "moody", "new"]
     assert checkout.run("--tier", "peers") == ["cheap_peer"]
     assert checkout.run("--tier", "soak") == ["cheap", "cheap_seeds"]
 
@@ -110,10 +112,9 @@ def test_variants_take_turns_and_all_of_them_run_with_the_peers(checkout):
         return {name[2:-1] for name in ran if name.startswith("v[")}
 
     checkout.write("rotating", ROTATING)
-    first = variants("new", "--record", ROTATION="0")
+    first = variants("slow", ROTATION="0")
     assert first == {"x-a", "y-b", "x-new", "y-new"}
-    tier = manifest.tier_of("", manifest.read(checkout.manifest)["tests/test_rotating.py"])
-    second = variants(tier, "--resume", ROTATION="1")
+    second = variants("slow", "--resume", ROTATION="1")
     assert second == {"x-b", "y-a", "x-new", "y-new"}
     assert "ROTATION=1." in checkout.output
     assert variants("peers") == first | second
@@ -199,8 +200,6 @@ def test_a_finished_run_starts_over_even_if_a_module_was_skipped(checkout):
     (folder := checkout.root / "tests/browser").mkdir()
     (folder / "conftest.py").write_text("import pytest\npytest.importorskip('not_installed')")
     (folder / "test_page.py").write_text("def test_page(): pass")
-    costs = COSTS | {"tests/browser/test_page.py": Cost(5, 5, 1)}
-    checkout.manifest.write_text(manifest.render(costs))
     for _ in range(2):
         assert checkout.run("--tier", "quick", "--resume") == ["cheap"]
         assert checkout.run("--tier", "slow", "--resume") == ["first", "moody"]
@@ -212,43 +211,23 @@ def test_a_file_has_not_passed_if_only_some_of_its_tests_ran(checkout):
     assert checkout.run("--tier", "slow", "--resume") == ["long", "first", "moody"]
 
 
-def test_recording_counts_child_processes_and_forgets_deleted_files(checkout):
-    burn = "import time\\nwhile time.process_time() < 0.8: pass"
+def test_a_marker_that_the_source_does_not_show_is_refused(checkout):
+    checkout.write("long", "@getattr(pytest.mark, 'peers')\ndef test_long(): pass")
+    checkout.run("--tier", "slow", exit_code=4)
+    assert "tests/test_long.py gets the marker peers from elsewhere" in checkout.output
+
+
+def test_durations_count_child_processes_and_only_files_that_passed(checkout):
+    burn = "import time\\nwhile time.process_time() < 0.3: pass"
     checkout.write("busy", f"def test_busy(): subprocess.run([sys.executable, '-c', '{burn}'])")
-    checkout.write("heavy", "@pytest.mark.peers\ndef test_heavy(): pass")
-    checkout.write("marked", "@pytest.mark.airflow\ndef test_marked(): pass")
     checkout.write("broken", "def test_broken(): assert False")
     (checkout.root / "tests/test_long.py").unlink()
+    checkout.run("--tier", "slow", exit_code=1)
 
-    assert checkout.run("--tier", "new", "--record", exit_code=1) == ["broken", "busy", "marked"]
+    assert record_durations(checkout.root) == 2
 
-    costs = manifest.read(checkout.manifest)
-    tiers = {file[11:-3]: manifest.tier_of(file, cost) for file, cost in costs.items()}
-    assert tiers == {
-        "busy": "slow",
-        "cheap": "quick",
-        "heavy": "peers",
-        "marked": "slow",
-        "moody": "slow",
-    }
-    assert "Not recorded: tests/test_broken.py" in checkout.output
-
-
-def test_recording_runs_the_reference_files_and_scales_by_them(checkout):
-    reference = checkout.root / scaling.REFERENCES[0]
-    reference.parent.mkdir(parents=True)
-    work = "sum(range(5_000_000))"
-    reference.write_text(f"{HEAD}def test_fixed(): assert {work} and 'MOOD' not in os.environ")
-    checkout.write("alike", f"def test_alike(): {work}")
-    before = COSTS | {scaling.REFERENCES[0]: Cost(9_000, 9_000, 1)}
-    checkout.manifest.write_text(manifest.render(before))
-    options = ("--tier", "all", "--only", "alike", "--record")
-
-    checkout.run(*options, exit_code=1, MOOD="bad")
-    assert "Nothing is recorded" in checkout.output
-    assert manifest.read(checkout.manifest) == before
-
-    assert sorted(checkout.run(*options)) == ["alike", "fixed"]
-    costs = manifest.read(checkout.manifest)
-    assert costs.pop("tests/test_alike.py").cpu > 90
-    assert costs == before
+    costs = manifest.read_durations(checkout.root)
+    assert list(costs) == [
+        f"tests/{x}.py" for x in ("stories/test_cheap", "test_busy", "test_moody")
+    ]
+    assert costs["tests/test_busy.py"].cpu >= 0.3

@@ -5,8 +5,8 @@ import re
 import signal
 import sys
 
-from tests.tiers.manifest import ROOT
-from tests.tiers.release.costs import DURATIONS, MANIFEST, Costs, refresh
+from tests.tiers.manifest import DURATIONS, ROOT
+from tests.tiers.release.costs import Costs, refresh
 from tests.tiers.release.earlier import current_commit, take_over
 from tests.tiers.release.pins import find_unpinned
 from tests.tiers.release.records import Records
@@ -39,7 +39,7 @@ def _words(text):
 
 
 def _tree_of(root):
-    return fingerprint(root, without=(MANIFEST, DURATIONS))
+    return fingerprint(root, without=(DURATIONS,))
 
 
 class Release:
@@ -62,17 +62,17 @@ class Release:
         self._report_name = "report.txt" if self._is_complete else f"part-{number}-of-{count}.txt"
 
     def _applicable(self):
-        """The manifest may be stale, so it only speaks for files that pytest hasn't collected."""
+        """A file's source only speaks for its markers if pytest hasn't collected it."""
         markers = self._records.markers_by_file()
         return [
             job
             for job in self._jobs
-            if job.applies_to(markers.get(job.file, self._costs.of_file(job.file).markers))
+            if job.applies_to(markers.get(job.file, self._costs.markers_of(job)))
         ]
 
     def print_plan(self):
         costs, jobs = self._costs, self._applicable()
-        guessed = [job for job in jobs if job.name not in costs.measured]
+        guessed = [job for job in jobs if not costs.is_measured(job)]
         print(
             f"{len(jobs):,} jobs, estimated at {costs.minutes(jobs):.0f} minutes on two cores."
             f" {len(guessed):,} of them have never been measured. For parts of under 80 minutes,"

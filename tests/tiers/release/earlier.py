@@ -6,7 +6,7 @@ from functools import cache
 
 from msgspec.structs import replace
 
-from tests.tiers.release.costs import DURATIONS, MANIFEST
+from tests.tiers.manifest import DURATIONS
 from tests.tiers.release.records import Records
 
 #: What CI runs is always repeated.
@@ -21,7 +21,7 @@ def _git(root, *words):
 
 
 def current_commit(root):
-    is_dirty = _git(root, "status", "--porcelain", "--", f":!{MANIFEST}", f":!{DURATIONS}")
+    is_dirty = _git(root, "status", "--porcelain", "--", f":!{DURATIONS}")
     return _git(root, "rev-parse", "HEAD")[0][:12] + ("-dirty" if is_dirty else "")
 
 

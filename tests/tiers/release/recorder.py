@@ -1,13 +1,10 @@
 """The pytest plugin that runs the files of an `Order`, and writes a record for each."""
 
-import time
 from pathlib import Path
 
 import msgspec
 import pytest
 
-from tests.tiers import rotation
-from tests.tiers.cpu_time import CpuTime
 from tests.tiers.release.records import Case, Record, Records, file_of
 from tests.tiers.release.suites import job_name
 
@@ -65,8 +62,6 @@ class FileRecorder:
         }
         self._places = {self._root / file: place for place, file in enumerate(order.files)}
         self._folders = {folder for path in self._places for folder in path.parents}
-        self._cpu_time = CpuTime()
-        config.add_cleanup(self._cpu_time.close)
         self._current = None
 
     def pytest_ignore_collect(self, collection_path):
@@ -84,12 +79,10 @@ class FileRecorder:
 
     @pytest.hookimpl(wrapper=True)
     def pytest_collection_modifyitems(self, items):
-        shares = rotation.shares(items)
         result = yield
         items.sort(key=lambda item: self._places[item.path])
         for item in items:
-            case = Case(share=shares.get(item.nodeid, 1))
-            self._files[file_of(item.nodeid)].cases[item.nodeid] = case
+            self._files[file_of(item.nodeid)].cases[item.nodeid] = Case()
         for record in self._files.values():
             if not record.cases:
                 self._records.put(record)
@@ -99,13 +92,10 @@ class FileRecorder:
     def pytest_runtest_protocol(self, item):
         record = self._files[file_of(item.nodeid)]
         # This stays if the process dies or is interrupted.
-        before = record.cases[item.nodeid]
         record.cases[item.nodeid] = Case("failed", "pytest ended during this test")
         self._records.put(record)
-        self._current = case = Case("passed", share=before.share)
-        cpu, wall = self._cpu_time.seconds(), time.monotonic()
+        self._current = case = Case("passed")
         result = yield
-        case.cpu, case.wall = self._cpu_time.seconds() - cpu, time.monotonic() - wall
         record.cases[item.nodeid] = case
         self._records.put(record)
         return result

@@ -18,10 +18,6 @@ class Case(msgspec.Struct):
     outcome: str = "not run"
     reason: str = ""
     markers: tuple[str, ...] = ()
-    #: In what part of CI's runs it has its turn.
-    share: float = 1
-    cpu: float = 0
-    wall: float = 0
 
 
 class Record(msgspec.Struct):

@@ -1,62 +1,29 @@
-"""Every test file has a tier, and the recorded costs of the tiers fit their budgets."""
+"""Every test file has a tier, which follows from its folder and its markers."""
 
 import ast
 
 import pytest
 
-from tests.tiers import manifest, scaling, selection
-from tests.tiers.manifest import Cost, tier_of
+from tests.tiers import manifest, selection
+from tests.tiers.manifest import Cost, has_tests_for_ci
 from tests.tiers.results import Result, Results
 
-#: Seconds of CPU time. With the first budget, two cores finish `make test` in three minutes,
-#: installation included. The second one stops CI from growing. Two cores need about 45
-#: minutes for a whole run with 70 minutes of CPU time in tests.
-QUICK_BUDGET, CI_BUDGET = 170, 80 * 60
-COSTS = manifest.read()
+PLAIN = "def test_a(): pass\n"
 
 
-def costs_of(*tiers):
-    return [cost for file, cost in COSTS.items() if tier_of(file, cost) in tiers]
+def marked(marker):
+    return f"@pytest.mark.{marker}\n{PLAIN}"
 
 
-def test_the_manifest_lists_every_test_file():
-    assert sorted(COSTS) == manifest.files_of_tests(), "run: make costs"
-
-
-def test_the_tiers_in_the_manifest_follow_from_its_costs():
-    assert manifest.MANIFEST.read_text() == manifest.render(COSTS), "run: make costs"
-
-
-def has_tests_for_ci(source, name=""):
-    """Reads the markers without importing the file, which may need a heavy program."""
-
-    def is_outside(nodes):
-        texts = [ast.unparse(node) for node in nodes]
-        return any(f"mark.{name}" in text for name in manifest.OUTSIDE_CI for text in texts)
-
-    tree = ast.parse(source)
-    assignments = [each for each in tree.body if isinstance(each, ast.Assign)]
-    if is_outside(each for each in assignments if ast.unparse(each.targets[0]) == "pytestmark"):
-        return False
-    return any(
-        each.name.startswith("test")
-        and name in ("", each.name)
-        and not is_outside(each.decorator_list)
-        for each in ast.walk(tree)
-        if isinstance(each, ast.FunctionDef | ast.AsyncFunctionDef)
-    )
-
-
-def test_no_test_hides_in_a_file_that_ci_never_collects():
-    assert has_tests_for_ci("@pytest.mark.peers\ndef test_a(): pass\ndef test_b(): pass")
-    for file, cost in COSTS.items():
-        if cost.cases == 0:
-            source = (manifest.ROOT / file).read_text()
-            assert not has_tests_for_ci(source), f"run: make costs ONLY={file}"
+def tiers_of(file, root=manifest.ROOT):
+    tiers = ("quick", "slow", "peers", "soak")
+    return " ".join(tier for tier in tiers if selection.belongs_to(tier, f"tests/{file}", root))
 
 
 def test_whatever_covers_another_test_runs_in_ci():
-    for file in (file for file, cost in COSTS.items() if "covered_by" in cost.markers):
+    for file in manifest.files_of_tests():
+        if "covered_by" not in manifest.markers_of(file):
+            continue
         for call in ast.walk(ast.parse((manifest.ROOT / file).read_text())):
             if isinstance(call, ast.Call) and getattr(call.func, "attr", "") == "covered_by":
                 assert call.args, file
@@ -66,20 +33,9 @@ def test_whatever_covers_another_test_runs_in_ci():
                     assert has_tests_for_ci(source, name), f"{file} relies on {cover}"
 
 
-def test_the_quick_tier_is_large_and_fits_its_budget():
-    assert sum(cost.cases for cost in costs_of("quick")) >= 5_000
-    assert sum(cost.cpu for cost in costs_of("quick")) <= QUICK_BUDGET
-
-
-def test_ci_fits_its_budget():
-    assert sum(cost.cpu for cost in costs_of("quick", "slow")) <= CI_BUDGET
-
-
-def test_each_file_runs_in_ci_once_or_in_another_target():
-    for file, cost in COSTS.items():
-        tiers = [tier for tier in ("quick", "slow") if selection.belongs_to(tier, file, cost)]
-        assert len(tiers) == (1 if cost.cases else 0), file
-        assert tiers or any(selection.belongs_to(tier, file, cost) for tier in ("peers", "soak"))
+def test_make_test_has_the_promise_about_dates():
+    assert "quick" in tiers_of("unit/ledger/test_dates_promise.py")
+    assert all((manifest.ROOT / folder).is_dir() for folder in selection.QUICK_FOLDERS)
 
 
 @pytest.mark.parametrize(
@@ -94,42 +50,42 @@ def test_each_file_runs_in_ci_once_or_in_another_target():
     ],
 )
 def test_ci_runs_airflow_mlflow_and_the_model_zoo(file):
-    assert tier_of(file, COSTS[f"tests/{file}"]) == "slow"
+    assert "slow" in tiers_of(file)
 
 
 @pytest.mark.parametrize(
-    ("file", "cost", "tier"),
+    ("folder", "source", "tiers"),
     [
-        ("tests/unit/test_a.py", Cost(0.2, 0.2, 5), "quick"),
-        ("tests/unit/test_a.py", Cost(3.0, 3.0, 5), "slow"),
-        ("tests/unit/test_a.py", Cost(3.0, 3.0, 500), "quick"),
-        ("tests/unit/test_a.py", Cost(0.2, 20.0, 5), "slow"),
-        ("tests/unit/test_a.py", Cost(0.2, 0.2, 5, ("raft",)), "slow"),
-        ("tests/unit/test_a.py", Cost(0.2, 0.2, 5, ("more_seeds", "peers")), "quick"),
-        ("tests/stories/test_a.py", Cost(20.0, 30.0, 5), "quick"),
-        ("tests/unit/test_a.py", Cost(0, 0, 0, ("peers", "spark")), "peers"),
-        ("tests/unit/test_a.py", Cost(0, 0, 0, ("teeth",)), "soak"),
+        ("unit/ledger", PLAIN, "quick"),
+        ("stories", PLAIN, "quick"),
+        ("acceptance", PLAIN, "slow"),
+        ("a_new_folder", PLAIN, "slow"),
+        ("simulation", PLAIN, "slow soak"),
+        ("unit/ledger", marked("raft"), "slow"),
+        ("unit/ledger", marked("peers") + PLAIN, "quick peers"),
+        ("unit/ledger", marked("rotates('x')"), "quick peers"),
+        ("unit/ledger", marked("peers"), "peers"),
+        ("acceptance", marked("limits"), "soak"),
+        ("acceptance", f"@soaks\n{PLAIN}", "slow soak"),
     ],
 )
-def test_the_tier_follows_from_the_cost(file, cost, tier):
-    assert tier_of(file, cost) == tier
+def test_the_folder_and_the_markers_decide_the_tier(tmp_path, folder, source, tiers):
+    (tmp_path / "tests" / folder).mkdir(parents=True)
+    (tmp_path / "tests" / folder / "test_a.py").write_text(source)
+    assert tiers_of(f"{folder}/test_a.py", tmp_path) == tiers
 
 
-def test_the_reference_files_are_recorded_and_need_only_python():
-    assert all(COSTS[file].cases and not COSTS[file].markers for file in scaling.REFERENCES)
+def test_a_file_stays_in_ci_if_only_some_cases_of_its_test_leave():
+    assert has_tests_for_ci(marked(f"parametrize('x', [1, param(2, marks=pytest.mark.{'teeth'})])"))
 
 
-@pytest.mark.parametrize("slowness", [0.5, 1, 4])
-def test_every_machine_records_the_same_costs(slowness):
-    regressed, grown, *_ = scaling.REFERENCES
-    recorded = dict.fromkeys(scaling.REFERENCES, Cost(2, 2, 10))
-    measured = dict.fromkeys(scaling.REFERENCES, Cost(2 * slowness, 2 * slowness, 10)) | {
-        regressed: Cost(20 * slowness, 20 * slowness, 10),
-        grown: Cost(4 * slowness, 4 * slowness, 11),
-        "sleeps": Cost(3 * slowness, 3 * slowness + 5, 1),
-    }
-    changed = {grown: Cost(4, 4, 11), "sleeps": Cost(3, 8, 1)}
-    assert scaling.scaled(measured, recorded) == recorded | changed
+def test_the_durations_may_lack_a_file_or_list_one_that_is_gone(tmp_path):
+    (tmp_path / "tests/tiers").mkdir(parents=True)
+    (tmp_path / manifest.DURATIONS).write_text("9 9 9 tests/test_gone.py\n0 5 0 make-lint\n")
+    (tmp_path / "tests/test_new.py").write_text(marked("raft"))
+    assert manifest.read(tmp_path) == {"tests/test_new.py": Cost(1, 1, 1, ("raft",))}
+    manifest.update_durations({"tests/test_new.py": Cost(2, 3, 1)}, tmp_path)
+    assert list(manifest.read_durations(tmp_path)) == ["make-lint", "tests/test_new.py"]
 
 
 def test_failures_run_first_and_then_the_longest_files():
@@ -139,7 +95,7 @@ def test_failures_run_first_and_then_the_longest_files():
 
 
 def test_a_line_that_was_cut_off_loses_no_other_result(tmp_path):
-    results, cost = Results(tmp_path), Cost(1.0, 2.0, 3, ("raft",))
+    results, cost = Results(tmp_path), Cost(1.0, 2.0, 3)
     results.add(Result("a", "tree", "run", "passed", cost))
     results.path.write_text(results.path.read_text()[:-5])
     results.add(second := Result("b", "tree", "run", "passed", cost))
