@@ -173,7 +173,7 @@ class Ledger:
         batch = Batch(self._db, index, term, self._revision)
         version, answers, checksum_commands = self._version, list[object](), list[object]()
         with nullcontext() if self._in_transaction else self._db.transaction():
-            space = Keyspace(batch, version)
+            space = Keyspace(batch)
             tx = RunTransaction(batch, self._graphs, space, version)
             series = KeySeries(self._db)
             for data in commands:
@@ -193,7 +193,7 @@ class Ledger:
                     space.store()
                     version = self._raise_version(index, command.to, version)
                     answers.append(version)
-                    space = Keyspace(batch, version)
+                    space = Keyspace(batch)
                     tx = RunTransaction(batch, self._graphs, space, version)
                 elif isinstance(command, TakeChecksum | ReportChecksum):
                     checksum_commands.append(command)

@@ -28,7 +28,6 @@ from grampus.consensus.interfaces import Listener, Replica
 from grampus.domain.datasets.records import SPOOL_FOLDER
 from grampus.errors import Refused
 from grampus.gateway.core.forwarded import Sender, TrustedProxies
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.homes.queries import find_deleted
 from grampus.ledger.keys.queries import KeyQueries
 from grampus.ledger.proposer import Proposer
@@ -200,7 +199,6 @@ class LeaderServices:
             self.proposer, connections.run_readers, self.clock, delivery.deliver
         )
         self.report_writer = ReportWriter(self.proposer, self.clock)
-        self.report_writer.knows_dates = partial(queries.has_version, DATES_VERSION)
         self.report_writer.check_unlisted = UnlistedTotals(queries).check
         attempts = config.data / "worker" / "attempts"
         self._log_store: AsyncLogStore | None = None

@@ -171,7 +171,6 @@ def test_a_task_that_reads_its_tick_from_the_context_makes_it_dated(
     reader = StreamReader()
     assert not list(reader.points(stream.read_bytes().splitlines()))
     writer = ReportWriter(Mock(), Mock(now=lambda: site.now))
-    writer.knows_dates = lambda: True
     report = Report(*next(iter(site.attempts)), "SUCCEEDED", 0, read_tick=reader.read_tick)
     if command := writer._tick_read(report):
         site.do(command)

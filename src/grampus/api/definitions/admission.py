@@ -33,18 +33,16 @@ from grampus.api.problems import (
 from grampus.api.rights.uploads import Uploads
 from grampus.domain import workflow as model
 from grampus.domain.access.roles import Role
-from grampus.domain.schedules.tick_rules import as_in_earlier_release, with_tick_rules
+from grampus.domain.schedules.tick_rules import with_tick_rules
 from grampus.domain.validation.notify import MAX_RULES, too_many_rules
 from grampus.domain.validation.size import TASKS_LIMIT, too_many_tasks
 from grampus.domain.validation.workflow import finish
 from grampus.errors import InvalidInput, Problem
 from grampus.ids import is_name
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.commands import (
     COMMAND_LIMIT,
     pack_definition,
 )
-from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.system.allowance import spend
 
 #: Maximum size of a packed definition in bytes. The other fields of its command need the remaining
@@ -116,9 +114,7 @@ async def receive_definition(
     await check_rights(backend, uploads, workflow, purpose)
     if workflow.bundle is not None and await uploads.foreign([workflow.bundle]):
         raise _missing_bundle(workflow.bundle)
-    has_tick_rules = await backend.reads.query(RunQueries.has_version, DATES_VERSION)
-    with_defaults = with_tick_rules if has_tick_rules else as_in_earlier_release
-    return with_defaults(with_notebook_folders(workflow))
+    return with_tick_rules(with_notebook_folders(workflow))
 
 
 async def check_rights(

@@ -11,7 +11,6 @@ from grampus.domain.secrets.secret import CONNECTIONS, SECRETS
 from grampus.domain.workflow import StartWorkflow, Wait, Workflow
 from grampus.errors import Problem
 from grampus.ledger.alerts.commands import RUN_CHANNEL
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.dates.queries import read_note
 from grampus.ledger.runs.former_names import present_name
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -71,11 +70,10 @@ def describe_uses(
         return matches_workflow(scope, old) and not matches_workflow(scope, new)
 
     rules = db.query("SELECT id, scope, channel FROM alert_rule")
-    following = old if queries.has_version(GUARD_VERSION) else None
     users[f"alert rules that name {old}, but not {new}"] = {
         f"rule {id}"
         for id, scope, channel in rules
-        if (loses(scope) and scope != following) or channel == RUN_CHANNEL + old
+        if (loses(scope) and scope != old) or channel == RUN_CHANNEL + old
     }
     users[f"set for {old}, but not for {new}"] = {
         what for what, sql in _PATTERNS.items() if any(loses(each) for (each,) in db.query(sql))

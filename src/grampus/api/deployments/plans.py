@@ -18,7 +18,6 @@ from grampus.api.schemas.workflows.deployments import DeploymentChange
 from grampus.domain.access.visible import Visible
 from grampus.domain.definition.file_changes import differs_beyond_files
 from grampus.domain.workflow import Workflow
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.deployments.commands import RENAMED_TO, Changed, Published
 from grampus.ledger.deployments.queries import read_origin
 from grampus.ledger.runs.earlier_versions import is_earlier_version
@@ -40,8 +39,6 @@ def spend_on_plan(queries: RunQueries, names: list[str]) -> None:
 
 
 def _is_from_earlier_release(queries: RunQueries, name: str, version: int) -> bool:
-    if not queries.has_version(GUARD_VERSION):
-        return False
     return is_earlier_version(queries.database, name, version)
 
 

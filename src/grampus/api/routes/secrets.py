@@ -18,7 +18,6 @@ from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.recording import record
-from grampus.api.requests.version_support import require_version
 from grampus.api.responses import respond
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.schemas.base import time_text
@@ -63,7 +62,6 @@ from grampus.errors import (
     Problem,
     Refused,
 )
-from grampus.ledger.apply_versions import CHOICE_VERSION
 from grampus.ledger.vault.commands import DeleteItem, RecordKeyBackup, VaultCommand
 from grampus.ledger.vault.queries import ItemView, list_items
 
@@ -350,7 +348,6 @@ async def allow_secret(
     backend: TheBackend, author: TheAuthor, asked: Annotated[AllowRequest, json_body()]
 ) -> None:
     name, patterns = _SECTIONS[asked.kind] + asked.name, list(dict.fromkeys(asked.workflows))
-    await require_version(backend, CHOICE_VERSION, "choosing the workflows of a stored value")
     stored = {each.scope: each for each in await backend.reads.query(list_items, "", name)}
     source = _choose_source(asked, stored)
     # The source is changed last, so after a failure, everybody still has the value.

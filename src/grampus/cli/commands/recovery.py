@@ -44,7 +44,6 @@ from grampus.server.bootstrap.repeated_work import (
     RepeatedWork,
     mark_ledger,
     mark_repeated_work,
-    upgrade_ledger,
 )
 from grampus.server.bootstrap.restore_steps import (
     original_peers,
@@ -212,9 +211,8 @@ def restore_folder(
         try:
             read = BackupFolder(file).unpack if file.is_dir() else partial(unpack, file)
             found = read(aside / LEDGER, LocalBlobStore(folder.blobs))
-            migrate_snapshot(aside / LEDGER)
+            is_upgraded = migrate_snapshot(aside / LEDGER)
             peers = original_peers(aside / LEDGER)
-            is_upgraded = upgrade_ledger(aside / LEDGER, now)
             about_bucket = settle_bucket(
                 aside / LEDGER, found, credentials or config.bucket_file, now, keep=bool(url)
             )

@@ -188,7 +188,6 @@ def submit(
     from grampus.cli.publishing import warn_of_groups
     from grampus.cli.submit import definition, job_project, resuming, sent_files
     from grampus.cli.submit.follow import follow_job, warn_if_impossible
-    from grampus.domain.definition.python_lines import is_python_line
     from grampus.sdk.notices import WarningNote, labeled
 
     resources = {
@@ -224,10 +223,8 @@ def submit(
         task = definition.with_kept_files(task, "10G" if max_kept is None else max_kept)
     root = sent_files.choose_folder(folder, no_folder, has_patterns=bool(include or exclude))
     sent = sent_files.select(root, include or [], exclude or [])
-    asks_for_python = bool(python) or any(map(is_python_line, task.get("requires", ())))
     task, remarks = job_project.with_packages(task, sent, command[0], python)
     with connect() as client:
-        task = job_project.for_cluster(task, client._api, is_asked_for=asks_for_python)
         if name and earlier and name.startswith("job_"):
             if name != definition.job_name(client, root):
                 sending = f"this sends {root}" if root else "this sends no folder"

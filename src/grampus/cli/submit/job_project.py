@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from typing import Any
 
 from msgspec.structs import replace
@@ -21,18 +20,15 @@ from grampus.domain.definition.project_lines import (
     project_line,
 )
 from grampus.domain.definition.python_lines import (
-    OTHER_PYTHON_VERSION,
     PYTHON,
     is_python_line,
     without_python,
 )
 from grampus.domain.definition.requirements import CONSTRAINT
 from grampus.domain.workflow import Shell, Task
-from grampus.errors import Forbidden, UsageError, VersionMismatch
+from grampus.errors import UsageError
 from grampus.sdk.checkout.file_rule import FileRule
 from grampus.sdk.checkout.git import read_checkout
-from grampus.sdk.http.documents import Documents
-from grampus.sdk.http.versions import UPGRADE, cluster_version
 from grampus.sdk.tracing.uv_projects import is_package, local_paths, reader_of, workspace_lock
 from grampus.system.portable import normal_name
 from grampus.system.python_request import pinned_python, required_python
@@ -54,18 +50,6 @@ def with_packages(
             pythons = _python_of_project(requires, sent)
     lines = [*requires, *pythons]
     return {**task, "requires": lines} if lines else dict(task), notes
-
-
-def for_cluster(task: dict[str, Any], api: Documents, *, is_asked_for: bool) -> dict[str, Any]:
-    """Leaves out the project's Python for a cluster of 0.7, which would take it for a package.
-    Raises VersionMismatch if the user has asked for one."""
-    requires = task.get("requires", ())
-    with suppress(Forbidden):  # A token may be limited to submitting.
-        if any(map(is_python_line, requires)) and cluster_version(api) < OTHER_PYTHON_VERSION:
-            if is_asked_for:
-                raise VersionMismatch(f"this job needs its own Python, {UPGRADE}")
-            return {**task, "requires": without_python(requires)}
-    return task
 
 
 def _python_line(versions: str) -> str:

@@ -22,9 +22,6 @@ from grampus.domain.health.files import (
     count_files,
 )
 
-#: Programs that support this apply version report on their files.
-FILES_VERSION = 15
-
 
 def voters_checksum(members: Members) -> int:
     """Returns `FileReport.voters` for a check that begins now."""
@@ -52,9 +49,8 @@ def with_files(
         if report is not None:
             lacks, complete = report.lacks, is_complete(report, members)
         else:
-            # An earlier release only publishes a count, which includes the files that nobody has.
-            lacks = max(0, row.lacks - lost)
-            complete = 0 < row.apply_version < FILES_VERSION and not lacks
+            # Without a report there is only a count, which includes the files that nobody has.
+            lacks, complete = max(0, row.lacks - lost), False
         complete = complete and row.state != "silent"
         copies_logs = load is not None and load.copies_logs and refusing <= {row.name}
         return replace(row, lacks=lacks, complete=complete, copies_logs=copies_logs)

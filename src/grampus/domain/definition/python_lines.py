@@ -13,8 +13,6 @@ from collections.abc import Iterable
 PYTHON = "python"
 #: In an attempt that runs in another Python than its worker: the minor version.
 PYTHON_VARIABLE = "GRAMPUS_PYTHON"
-#: The apply version from which workers know these lines.
-OTHER_PYTHON_VERSION = 15
 _LINE = re.compile(r"(--constraint )?python *([<>=!~][^;]*)?")
 _MINOR = re.compile(r"(==|!=)\d+(\.\d+)?")
 

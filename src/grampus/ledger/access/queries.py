@@ -12,7 +12,6 @@ from grampus.domain.access.roles import Grant, Role
 from grampus.domain.access.table import AccessTable
 from grampus.ledger.access import rows
 from grampus.ledger.access.audit import HOUR_MS, KEEP_AUDIT_MS, KEEP_ENDED_MS
-from grampus.ledger.apply_versions import HELD_USER_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -53,8 +52,7 @@ def read_table(queries: RunQueries) -> AccessTable:
         revision = db.one("SELECT value FROM meta WHERE key = 'access_revision'")
         tokens = db.query(f"SELECT {rows.TOKEN_COLUMNS} FROM api_token ORDER BY id")
         people = db.query(f"{rows.PEOPLE} ORDER BY name")
-        has_holds = queries.has_version(HELD_USER_VERSION)
-        held = db.query("SELECT name FROM held_user") if has_holds else []
+        held = db.query("SELECT name FROM held_user")
         return AccessTable(
             revision=0 if revision is None else revision[0],
             has_users=rows.has_users(db),

@@ -16,7 +16,6 @@ from grampus.domain.definition.workflow_pattern import best_pattern
 from grampus.ledger.access.owners import find_disabled_owner
 from grampus.ledger.access.rows import actor_grants, has_users
 from grampus.ledger.actor import As
-from grampus.ledger.apply_versions import SHARE_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import SubmitTrial
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -60,14 +59,12 @@ def read_task_rights(queries: RunQueries, run: str) -> tuple[str, bool]:
         "SELECT s.has_all_keys FROM run r JOIN version_scope s"
         " ON s.workflow = r.workflow AND s.version = r.version WHERE r.id = ?"
     )
-    has_all_keys = not queries.has_version(SHARE_VERSION) or queries.database.value(sql, (run,))
+    has_all_keys = queries.database.value(sql, (run,))
     return read_scope(queries, run).pattern, bool(has_all_keys)
 
 
 def list_with_all_keys(queries: RunQueries) -> list[str]:
     """Returns the workflows and services whose newest version may use every team's keys."""
-    if not queries.has_version(SHARE_VERSION):
-        return []
     rows = queries.database.query(
         "SELECT w.name FROM workflow w JOIN version_scope s ON s.workflow = w.name"
         " AND s.version = w.version WHERE s.has_all_keys AND NOT w.deleted ORDER BY w.name"
@@ -77,8 +74,6 @@ def list_with_all_keys(queries: RunQueries) -> list[str]:
 
 def account_of(tx: RunTransaction, actor: As) -> str:
     """Returns whose share the keys and sessions of a command count for."""
-    if tx.version < SHARE_VERSION:
-        return ""
     if actor.user or not actor.run:
         return actor.user
     return account_of_tasks(scope_of_run(tx.db, actor.run).pattern, actor.who.partition(":")[2])
@@ -118,9 +113,7 @@ def inherit_scope(tx: RunTransaction, service: str, version: int) -> None:
     """Gives a new version of a service the scope of the one from which a restart, a rollback or an
     alias has made it. Whoever caused that has not written its code."""
     if has_users(tx.db):
-        kept = "pattern, user, is_trusted"
-        if tx.version >= SHARE_VERSION:
-            kept += ", has_all_keys"
+        kept = "pattern, user, is_trusted, has_all_keys"
         tx.db.execute(
             f"INSERT INTO version_scope (workflow, version, {kept})"
             f" SELECT ?1, ?2, {kept} FROM version_scope WHERE workflow = ?1 AND version ="

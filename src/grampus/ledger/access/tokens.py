@@ -23,7 +23,6 @@ from grampus.ledger.access.commands import (
 )
 from grampus.ledger.access.events import NodeTokenRenewed
 from grampus.ledger.access.rows import TOKEN_COLUMNS, find_person, find_token, node_token_number
-from grampus.ledger.apply_versions import HELD_USER_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
@@ -93,7 +92,7 @@ def store_token(tx: RunTransaction, at: int, token: ApiToken) -> Refusal | None:
 
 def refuse_held(tx: RunTransaction, who: str) -> Refusal | None:
     sql = "SELECT 1 FROM held_user WHERE name = ?"
-    is_held = tx.version >= HELD_USER_VERSION and tx.db.one(sql, (who,)) is not None
+    is_held = tx.db.one(sql, (who,)) is not None
     return Refusal("conflict", explain_hold(who)) if is_held else None
 
 

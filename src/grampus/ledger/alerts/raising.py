@@ -13,7 +13,6 @@ from grampus.ledger.alerts import loops
 from grampus.ledger.alerts.chains import chain_of_alert, is_started_by_alert
 from grampus.ledger.alerts.commands import RUN_CHANNEL, RuleEvent
 from grampus.ledger.alerts.events import AlertRaised
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.labels.rows import read_labels, split_labels
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.former_names import names_with_runs
@@ -64,7 +63,7 @@ def find_channels(
     if rules and kind in _ENDS and _is_sub_run(tx, run):
         rules = []
     # A rule for one workflow follows it through a rename.
-    names = names_with_runs(tx.db, workflow) if rules and tx.version >= GUARD_VERSION else []
+    names = names_with_runs(tx.db, workflow) if rules else []
     found = {
         channel: None
         for events, scope, channel, tags, owners in rules

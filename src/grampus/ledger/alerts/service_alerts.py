@@ -18,7 +18,6 @@ from __future__ import annotations
 from grampus.domain.service import WARNED, revision_text
 from grampus.ledger.alerts.raising import MAX_TEXT, is_muted, raise_alert
 from grampus.ledger.alerts.subjects import SERVICE, UPDATE
-from grampus.ledger.apply_versions import EXPOSURE_VERSION
 from grampus.ledger.runs.apply.endpoints import STEADY_MS
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import EndpointChanged, RunFinished, ServiceChanged, TaskReady
@@ -150,7 +149,7 @@ def report_change(tx: RunTransaction, event: ServiceChanged) -> None:
         return
     live = tx.db.value("SELECT live FROM service WHERE name = ?", (event.service,))
     text = f"version {event.version} was rejected, and version {live} stays: {event.reason}"
-    if tx.version >= EXPOSURE_VERSION and live in (0, event.version):
+    if live in (0, event.version):
         text = f"it was stopped: {event.reason}"
     else:
         new, old = (_revision(tx, event.service, each) for each in (event.version, live))

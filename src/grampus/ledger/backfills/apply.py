@@ -9,7 +9,6 @@ from __future__ import annotations
 from grampus.domain.reruns.plan import with_backfill_options
 from grampus.domain.run import RunState
 from grampus.domain.scalars.stored_reason import storable_reason
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.commands import (
     FireBackfill,
     StartBackfill,
@@ -313,8 +312,6 @@ def _run_again(tx: RunTransaction, command: FireBackfill, row: BackfillRow) -> s
 
 
 def _is_covered(tx: RunTransaction, row: BackfillRow, tick: int) -> bool:
-    if tx.version < DATES_VERSION:
-        return False
     return bool(covered_among(tx.db, tx.find_graph, row.schedule, [tick]))
 
 

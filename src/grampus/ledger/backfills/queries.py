@@ -13,7 +13,6 @@ from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.schedules.schedule_names import find_schedule, schedule_of, time_zone_of
 from grampus.domain.schedules.window import TickSource, tick_sources
 from grampus.domain.workflow import Param, Schedule
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.follower_inputs import read_inputs
 from grampus.ledger.backfills.repair_rows import read_scope
 from grampus.ledger.backfills.rows import CANCELLED, PAUSED, REPAIR, RUNNING
@@ -164,8 +163,6 @@ def caused_by(queries: RunQueries, backfill: BackfillView) -> list[tuple[str, st
 
 
 def read_covered_ticks(queries: RunQueries, schedule: str, ticks: Sequence[int]) -> set[int]:
-    if not queries.has_version(DATES_VERSION):
-        return set()
     return covered_among(queries.database, queries.graph, schedule, ticks)
 
 

@@ -14,7 +14,6 @@ from grampus.domain.health.condition import Condition
 from grampus.domain.validation.dated_reads import check_reads, datasets_to_check
 from grampus.domain.validation.earlier_definitions import find_new_waits, implied_dates
 from grampus.domain.workflow import Workflow
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.dataset_flow.earlier_rules import knows_earlier_rules
 from grampus.ledger.runs.dataset_flow.earlier_writers import find_built_on
 from grampus.ledger.runs.dataset_rows import latest_key
@@ -73,7 +72,7 @@ def join_conditions(first: Condition | None, second: Condition | None) -> Condit
 
 
 def has_earlier_writers(queries: RunQueries, graph: Graph) -> bool:
-    if not (queries.has_version(DATES_VERSION) and any(task.writes for task in graph.tasks)):
+    if not any(task.writes for task in graph.tasks):
         return False
     return is_earlier_version(queries.database, graph.workflow.name, graph.version)
 

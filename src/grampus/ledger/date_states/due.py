@@ -23,7 +23,6 @@ from grampus.domain.schedules.schedule_names import (
 from grampus.domain.schedules.tick_names import SAME_DATE
 from grampus.domain.schedules.window import TickSource, tick_sources
 from grampus.domain.workflow import Schedule, Workflow
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.date_states.rows import Kind
 from grampus.ledger.links.leader_work import NOT_COMPUTABLE
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -81,12 +80,11 @@ class DueDates:
 
     def __init__(self, queries: RunQueries, now: int) -> None:
         self._queries, self._db, self._now = queries, queries.database, now
-        self._is_recorded = queries.has_version(DATES_VERSION)
         self._schedules: dict[str, dict[int, Due]] = {}
         self.find = cache(partial(newest_version, queries))
 
     def of_all(self) -> dict[Date, Due]:
-        names = self._db.query(_WORKFLOWS, (self._now,)) if self._is_recorded else []
+        names = self._db.query(_WORKFLOWS, (self._now,))
         found: dict[Date, Due] = {}
         for workflow in sorted({workflow_of(name) for (name,) in names}):
             found |= self.of_workflow(workflow)
@@ -102,7 +100,7 @@ class DueDates:
         """Returns them in the order of their ticks."""
         if name not in self._schedules:
             self._schedules[name] = {}  # Workflows can follow each other in a circle.
-            if self._is_recorded and (workflow := self.find(workflow_of(name))):
+            if workflow := self.find(workflow_of(name)):
                 with suppress(*NOT_COMPUTABLE):
                     self._schedules[name] = self._read(workflow, name)
         return self._schedules[name]

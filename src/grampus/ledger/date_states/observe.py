@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from grampus.domain.run import FINAL_RUN, RunState
 from grampus.domain.schedules.schedule_names import workflow_of
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.commands import FireBackfill
 from grampus.ledger.backfills.observe import follow_run
 from grampus.ledger.commands import Refusal
@@ -42,8 +41,7 @@ def record_succeeded_ticks(tx: RunTransaction, events: list[object]) -> None:
 def _follow_run(
     tx: RunTransaction, event: RunSubmitted | RunFinished | RunRetried, of_run: RunTick
 ) -> None:
-    if tx.version >= DATES_VERSION:
-        _follow_date(tx, event, of_run)
+    _follow_date(tx, event, of_run)
     if of_run.backfill:
         follow_run(tx, event, of_run)
 
@@ -128,7 +126,6 @@ def close_accepted(tx: RunTransaction, command: AcceptTicks, answer: object) -> 
 
 SUCCEEDED_TICKS = Subject(wraps=[on_events(record_succeeded_ticks)])
 OPEN_DATES = Subject(
-    since=DATES_VERSION,
     wraps=[
         on_events(record_ticks_without_run),
         after(record_failed_start, FireBackfill),

@@ -14,7 +14,6 @@ from grampus.domain.datasets.partition_names import is_pattern
 from grampus.domain.datasets.selector_index import SelectorIndex
 from grampus.domain.schedules.outdated import PARTITIONS, Date, Link, Users
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.links.queries import read_written, shown_links
 from grampus.ledger.runs.apply.datasets.link_names import exact_links
 from grampus.ledger.runs.partition_rows import as_json
@@ -102,8 +101,7 @@ class DateUsers:
         self.waiting_for = cache(lambda name: _Waiting(db.query(waiting, (name,))))
         #: Returns the partitioned datasets that the workflow of a schedule has written.
         self.datasets_of = cache(lambda schedule: read_written(db, workflow_of(schedule)))
-        has_layers = queries.has_version(DATES_VERSION)
-        self._history = cache(lambda x: _History(db.query(_LAYERS, (x,)) if has_layers else ()))
+        self._history = cache(lambda x: _History(db.query(_LAYERS, (x,))))
         self._patterns = cache(self._read_patterns)
         self._readers = cache(self._read_readers)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.dates.period_runs import ask_for_periods
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.succeeded_ticks.apply import ask_for_task, recount
@@ -17,13 +16,11 @@ _COLUMNS = (
     ("dataset_write", "workflow"),
     ("period_run", "name"), ("accepted_time", "workflow"),
     ("newest_date", "workflow"), ("failing", "workflow"), ("last_success", "workflow"),
-)  # fmt: skip
-_DATES_COLUMNS = (
+    ("tick_window", "schedule"), ("run_coverage", "schedule"),
     ("open_date", "schedule"), ("no_data", "schedule"),
     ("partition_write", "workflow"), ("partition_write", "schedule"),
     ("replaced_version", "schedule"), ("tick_reader", "workflow"),
 )  # fmt: skip
-_WINDOW_COLUMNS = (("tick_window", "schedule"), ("run_coverage", "schedule"))
 
 
 def _of_old(column: str) -> str:
@@ -47,8 +44,7 @@ def move_dates(tx: RunTransaction, at: int, old: str, new: str) -> None:
         for (task,) in db.query(sql, (asked,)):
             ask_for_periods(tx, other, task)
     _settle_shared_dates(tx, old, new)
-    newer = _DATES_COLUMNS if tx.version >= DATES_VERSION else ()
-    for table, column in (*_COLUMNS, *_WINDOW_COLUMNS, *newer):
+    for table, column in _COLUMNS:
         change = f"SET {column} = {_renamed(column)} WHERE {_of_old(column)}"
         db.execute(f"UPDATE OR IGNORE {table} {change}", names)
     sql = f"SELECT {_renamed('name')} FROM data_name WHERE {_of_old('name')} ORDER BY name"

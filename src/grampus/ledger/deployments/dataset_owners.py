@@ -13,7 +13,6 @@ from functools import cached_property
 from grampus.domain.datasets.latest import LATEST
 from grampus.domain.datasets.options import write_in_full
 from grampus.domain.workflow import Task, Workflow
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.publishing.commands import Member
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import ApplyWorkflow2, unpack_definition
@@ -64,8 +63,6 @@ class DatasetOwners:
 
 def check_job(queries: RunQueries, job: Workflow, project: str) -> str:
     """Returns why it can't be submitted from `project`, or ""."""
-    if not queries.has_version(GUARD_VERSION):
-        return ""
     for _, dataset, owner in _find_foreign(_read_owners(queries.database, project), job, project):
         return (
             f"the dataset {dataset} belongs to the project {owner}, and this job could replace its"

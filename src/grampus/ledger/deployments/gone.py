@@ -11,7 +11,6 @@ from collections.abc import Collection, Sequence
 from msgspec import UNSET
 
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.deployments.commands import Deployment, Published
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -29,8 +28,6 @@ _AWAY = "SELECT workflow FROM gone_workflow UNION SELECT workflow FROM schedule 
 
 
 def list_gone(tx: RunTransaction, names: Collection[str]) -> list[str]:
-    if tx.version < GUARD_VERSION:
-        return []
     rows = tx.db.query("SELECT workflow FROM gone_workflow ORDER BY workflow")
     return [name for (name,) in rows if name in names]
 
@@ -39,7 +36,7 @@ def leave(
     handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployment, names: Sequence[str]
 ) -> bool:
     """`names` are no longer declared. Returns True if any of them wasn't gone before."""
-    if tx.version < GUARD_VERSION or deployment.prune or not deployment.source:
+    if deployment.prune or not deployment.source:
         return False
     is_service = "SELECT 1 FROM service WHERE name = ?"
     leaving = [
@@ -59,8 +56,6 @@ def settle_members(
     gone: Collection[str] = (),
 ) -> None:
     """Ends the pauses of the members, except of those that a rollback leaves `gone`."""
-    if tx.version < GUARD_VERSION:
-        return
     away = {workflow_of(name) for (name,) in tx.db.query(_AWAY, (GONE,))}
     for member, result in zip(deployment.members, results, strict=True):
         if isinstance(result, str):
@@ -83,8 +78,6 @@ def bring_back(handlers: Handlers, tx: RunTransaction, at: int, name: str) -> li
 
 def describe(tx: RunTransaction, deployment: Deployment, name: str) -> str:
     """Says what becomes of the schedules of a workflow that is neither declared nor pruned."""
-    if tx.version < GUARD_VERSION:
-        return ""
     if _is_skipped(deployment, name):
         return "it is left as it is, because its file may only have been skipped"
     states = {paused for _, paused, _ in tx.db.query(_PAUSES, name_range(name))}
@@ -122,6 +115,5 @@ def forget_gone(tx: RunTransaction, command: DeleteWorkflow, answer: object) -> 
 
 
 GONE_WORKFLOWS = Subject(
-    since=GUARD_VERSION,
     wraps=[after(take_over_pause, PauseSchedule), after(forget_gone, DeleteWorkflow)],
 )

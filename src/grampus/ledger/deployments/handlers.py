@@ -16,7 +16,6 @@ from msgspec import UNSET
 from grampus.domain.workflow import Workflow
 from grampus.ledger.access import audit
 from grampus.ledger.alerts.commands import RUN_CHANNEL
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dates import pruning
 from grampus.ledger.deployments import files_versions, guards, history, origins, restoring, settings
@@ -109,7 +108,7 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
         names = (member.name for member in deployment.members)
         return [tx.definition(name, x.version) for name, x in zip(names, published, strict=True)]
 
-    if tx.version >= GUARD_VERSION and dates.renamed and len(published) == len(members):
+    if dates.renamed and len(published) == len(members):
         refusals += guards.check_followers(staying(), dates.renamed)
     if deployment.prune and gone and len(published) == len(members):
         refusals += guards.check_pruning(deployment, gone, len(before))
@@ -204,9 +203,8 @@ def _restore(
 
     results = _publish({**handlers, ApplyService: apply_planned}, tx, at, deployment)
     dates.finish(handlers, at, results)
-    if tx.version >= GUARD_VERSION:
-        were_gone = history.read_gone(tx.db, deployment.source)
-        settle_members(handlers, tx, at, deployment, results, were_gone)
+    were_gone = history.read_gone(tx.db, deployment.source)
+    settle_members(handlers, tx, at, deployment, results, were_gone)
     replaced |= history.read_members(tx.db, dates.renamed.values())  # Their pauses have moved.
     for member, result in zip(deployment.members, results, strict=True):
         if isinstance(result, Published) and (name := member.name) in earlier:
@@ -268,7 +266,7 @@ def _check_datasets(
     tx: RunTransaction, deployment: Deployment, results: list[Published | str]
 ) -> list[Published | str]:
     """Call it once the members are published, because a workflow takes its datasets along."""
-    if tx.version < GUARD_VERSION or not (source := deployment.source):
+    if not (source := deployment.source):
         return results
     owners = DatasetOwners(tx, source)
     return [

@@ -9,7 +9,6 @@ from functools import partial
 
 import msgspec
 
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dates.renaming import find_old_name
 from grampus.ledger.deployments.commands import ApplyFromProject
@@ -103,7 +102,6 @@ def _check_stale_name(tx: RunTransaction, member: Member, project: str) -> str:
 
 
 OWNERSHIP = Subject(
-    since=GUARD_VERSION,
     contains={ApplyFromProject: apply_guarded},
     extends={
         PublishAll: publish_guarded,  # First, so that it gets the other two without the guard.

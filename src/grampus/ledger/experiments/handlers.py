@@ -13,9 +13,6 @@ import msgspec
 from grampus.domain.access.visible import runs_private_note
 from grampus.domain.run import AttemptState
 from grampus.ledger.access.rows import has_users
-from grampus.ledger.apply_versions import (
-    PRIVATE_RUN_VERSION,
-)
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.commands import Refusal
 from grampus.ledger.experiments.commands import (
@@ -184,7 +181,7 @@ def keep_curves(tx: RunTransaction, command: KeepCurves) -> None:
         )
         if tx.db.changes():
             _set_blobs(tx.db, f"curve:{session}:{n}", [hash])
-            if tx.version >= PRIVATE_RUN_VERSION and has_users(tx.db):
+            if has_users(tx.db):
                 tx.db.execute(_KEEP_PRIVATE, (session, n))
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from grampus.domain.health.crowding import Usage
 from grampus.ledger.access.queries import has_users
-from grampus.ledger.apply_versions import SHARE_VERSION
 from grampus.ledger.keys import limits
 from grampus.ledger.keys.shares import OF_NO_NODE
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -16,7 +15,7 @@ def read_usage(queries: RunQueries) -> tuple[Usage, Usage]:
     with db.transaction():
         size = db.value("SELECT bytes FROM keyspace")
         count = db.value("SELECT count(*) FROM cluster_session")
-        if not (queries.has_version(SHARE_VERSION) and has_users(queries)):
+        if not has_users(queries):
             return (
                 Usage("keys", limits.MAX_KEYSPACE_BYTES, {}, size),
                 Usage("sessions", limits.MAX_SESSIONS_WITH_LIFETIMES, {}, count),

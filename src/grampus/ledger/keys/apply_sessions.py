@@ -35,7 +35,7 @@ def begin(space: Keyspace, command: BeginSession) -> int | Refusal:
     db, batch = space.db, space.batch
     if (known := find_session(space, command.instance)) is not None:
         return known
-    if space.has_shares and (refusal := refuse_session(space, command.instance)):
+    if refusal := refuse_session(space, command.instance):
         return refusal
     if refusal := _refuse_lifetime(space, command.instance):
         return refusal

@@ -11,13 +11,12 @@ new apply version on. `at` is the wall time of the proposer in milliseconds. The
 
 from __future__ import annotations
 
-from typing import ClassVar, Literal
+from typing import Literal
 
 import msgspec
 from msgspec import Struct
 
 from grampus.domain.scalars.integers import Count
-from grampus.ledger.apply_versions import FIRST_KEY_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.keys.join_token_commands import TokenCommand
 from grampus.ledger.keys.values import KeyValue
@@ -127,8 +126,6 @@ class BeginWithKey(
 ):
     """Starts a session and puts an ephemeral key, or does neither. Answer: the session's id. A
     repeated command gets the same session, and puts nothing."""
-
-    needs: ClassVar[int] = FIRST_KEY_VERSION
 
     begin: BeginSession
     key: bytes

@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
-from grampus.ledger.apply_versions import SHARE_VERSION
 from grampus.ledger.batch import Batch
 from grampus.ledger.keys.limits import (
     HISTORY_SLACK_BYTES,
@@ -27,7 +26,6 @@ from grampus.storage.sqlite import Database
 
 _GET = "SELECT value, created, modified, version, session FROM kv WHERE key = ?"
 _LOOK = "SELECT created, version, length(value), session, account FROM kv WHERE key = ?"
-_LOOK_WITHOUT_ACCOUNT = _LOOK.replace("account", "''")
 _INSERT = (
     "INSERT INTO kv (key, value, created, modified, version, session) VALUES (?, ?, ?, ?, 1, ?)"
 )
@@ -66,11 +64,9 @@ class Guard(Protocol):
 class Keyspace:
     """The key space within one log entry. It reads its counters at the first change."""
 
-    def __init__(self, batch: Batch, version: int) -> None:
+    def __init__(self, batch: Batch) -> None:
         self.batch = batch
         self.db = batch.db
-        self.has_shares = version >= SHARE_VERSION
-        self._look = _LOOK if self.has_shares else _LOOK_WITHOUT_ACCOUNT
         #: The bytes by which this entry has changed each account.
         self._charges: dict[str, int] = {}
         self._loaded = False
@@ -81,7 +77,7 @@ class Keyspace:
         self.guard: Guard | None = None
         #: The user on whose behalf the current command is applied, or "".
         self.user = ""
-        #: Whose share that command uses. Always "" without `has_shares`.
+        #: Whose share that command uses.
         self.account = ""
         #: Changes and revision of the current command.
         self._changes: list[KeyChange] = []
@@ -141,7 +137,7 @@ class Keyspace:
     def put(self, key: bytes, value: bytes, session: int, account: str = "") -> None:
         """Creates or replaces the key. From now on it belongs to `session`, or to none (0), and
         counts for `account`."""
-        row = self.db.one(self._look, (key,))
+        row = self.db.one(_LOOK, (key,))
         if row is None:
             created, version, owner = self._revision, 1, 0
             if account:
@@ -183,7 +179,7 @@ class Keyspace:
 
     def _remove(self, key: bytes) -> tuple[int, int] | None:
         """Returns the session and the create revision that the key had, if it existed."""
-        row = self.db.one(self._look, (key,))
+        row = self.db.one(_LOOK, (key,))
         if row is None:
             return None
         self.db.execute("DELETE FROM kv WHERE key = ?", (key,))

@@ -10,7 +10,6 @@ from msgspec import Struct
 
 from grampus.domain.cluster.session_deadline import LIFETIME_INSTANCE
 from grampus.errors import Compacted
-from grampus.ledger.apply_versions import SHARE_VERSION
 from grampus.ledger.keys.limits import MAX_SESSIONS
 from grampus.ledger.keys.values import KeyChange, KeysChanged, KeyValue, SessionInfo
 from grampus.storage.sqlite import Database
@@ -71,10 +70,6 @@ class KeyQueries:
     @property
     def database(self) -> Database:
         return self._db
-
-    def _version(self) -> int:
-        version: int = self._db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-        return version
 
     def revision(self) -> int:
         """Returns the newest revision of the ledger."""
@@ -158,10 +153,8 @@ class KeyQueries:
         return self._select_sessions("id > ? ORDER BY id LIMIT ?", after, limit)
 
     def _select_sessions(self, condition: str, *values: int) -> list[SessionInfo]:
-        account = "account" if self._version() >= SHARE_VERSION else "''"
         rows = self._db.query(
-            f"SELECT id, name, ttl, opened, instance, user, revoked, {account}"
-            " FROM cluster_session"
+            "SELECT id, name, ttl, opened, instance, user, revoked, account FROM cluster_session"
             f" WHERE {condition}",
             values,
         )

@@ -26,7 +26,7 @@ FULL = Refusal("no-space", "the key space is full: delete keys that are no longe
 
 
 def account_of_put(space: Keyspace, put: Put | PutOp) -> str:
-    is_lock = space.has_shares and put.ephemeral and put.key.startswith((LOCKS, MEMBERS))
+    is_lock = put.ephemeral and put.key.startswith((LOCKS, MEMBERS))
     return OF_LOCKS + space.account if is_lock else space.account
 
 
@@ -37,8 +37,6 @@ def bytes_limit_of(account: str) -> int:
 
 def refuse_growth(space: Keyspace, ops: Sequence[Put | Op], size: int) -> Refusal | None:
     """`size` is that of the puts among `ops`, as if they replaced nothing."""
-    if not space.has_shares:
-        return None if space.room(size) else FULL
     if space.size + size <= share_of(limits.MAX_USERS_BYTES, 0):
         return None  # This fits every share, so it takes no reads.
     changes = _changes(space, ops)

@@ -20,7 +20,6 @@ from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.workflow import Notebook, Wait
 from grampus.ids import content_hash
-from grampus.ledger.apply_versions import PRIVATE_LINEAGE_VERSION
 from grampus.ledger.lineage.calls import contributing_calls, reused_calls
 from grampus.ledger.lineage.commands import RecordLineage
 from grampus.ledger.lineage.handlers import MAX_READS
@@ -158,7 +157,7 @@ def _read_run(
 def _find_homes(queries: RunQueries, workflow: str, version: int) -> tuple[str, ...]:
     """Returns the homes that make a trial private. Its definition is deleted with its run."""
     view = queries.workflow(workflow, version)
-    if view is None or not (view.trial and queries.has_version(PRIVATE_LINEAGE_VERSION)):
+    if view is None or not view.trial:
         return ()
     actions = (task.action for task in view.definition.tasks)
     paths = (each.path for each in actions if isinstance(each, Notebook) and each.path)

@@ -7,7 +7,6 @@ from msgspec.structs import replace
 from grampus.domain.schedules.outdated import PARTITIONS
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.ledger.airflow.commands import DeclareEnding
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.datasets.turns import queue_after_period
 from grampus.ledger.links.commands import (
     AcceptDates,
@@ -206,7 +205,7 @@ def accept_dates(tx: RunTransaction, command: AcceptDates) -> None:
         )
 
 
-PERIOD_LINKS = Subject(since=DATES_VERSION, commands={CloseLinks: close_links})
+PERIOD_LINKS = Subject(commands={CloseLinks: close_links})
 LINKS = Subject(
     commands={
         LinkWait: link_wait,

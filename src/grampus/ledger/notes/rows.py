@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from grampus.domain.note_path import folder_of, is_notebook
-from grampus.ledger.apply_versions import CHOICE_VERSION
 from grampus.ledger.notes.events import NoteChanged
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
@@ -106,8 +105,7 @@ def create(tx: RunTransaction, at: int, path: str, by: str) -> NoteRow:
         _insert(tx, at, path, kind_of(path), 0, by)
     else:
         tx.db.execute("UPDATE note SET deleted = NULL WHERE id = ?", (before.id,))
-        if tx.version >= CHOICE_VERSION:
-            tx.db.execute("UPDATE note SET is_earlier = 0 WHERE id = ?", (before.id,))
+        tx.db.execute("UPDATE note SET is_earlier = 0 WHERE id = ?", (before.id,))
     note = find(tx, path)
     assert note is not None
     return note

@@ -7,7 +7,6 @@ outlasts its pause.
 from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import workflow_of
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.pauses.commands import EndPause, PauseProject, PauseUntil
 from grampus.ledger.runs.apply.rows.pause_rows import Kind, Pause, read_pause, set_end
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -60,7 +59,7 @@ def pause_project(handlers: Handlers, tx: RunTransaction, command: PauseProject)
 
 def _is_taken_over(tx: RunTransaction, pause: Pause, command: PauseProject) -> bool:
     """A workflow that returns to a paused project has to stay paused."""
-    return command.paused and tx.version >= GUARD_VERSION and pause.by == GONE
+    return command.paused and pause.by == GONE
 
 
 def _set_paused(
@@ -76,7 +75,7 @@ def _set_paused(
 
 def _stays_paused(tx: RunTransaction, schedule: str) -> bool:
     """If its workflow is gone, only a person who names the schedule can resume it."""
-    if tx.version < GUARD_VERSION or read_pause(tx, "schedule", schedule) is None:
+    if read_pause(tx, "schedule", schedule) is None:
         return False
     return is_gone(tx.db, workflow_of(schedule))
 

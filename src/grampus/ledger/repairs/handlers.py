@@ -6,7 +6,6 @@ import msgspec
 
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.schedules.schedule_names import workflow_of
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.apply import MAX_UNFINISHED, PRIORITY
 from grampus.ledger.backfills.repair_commands import BeginRepair, EndRepair, FireRepair
 from grampus.ledger.backfills.repair_rows import (
@@ -163,7 +162,6 @@ def end_repair(tx: RunTransaction, command: EndRepair) -> Refusal | None:
 
 
 REPAIRS = Subject(
-    since=DATES_VERSION,
     commands={BeginRepair: begin_repair, FireRepair: fire_repair, EndRepair: end_repair},
 )
-REPAIR_WINDOWS = Subject(since=DATES_VERSION, extends={FireRepair: fire_in_window})
+REPAIR_WINDOWS = Subject(extends={FireRepair: fire_in_window})

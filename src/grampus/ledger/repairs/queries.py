@@ -6,7 +6,6 @@ from typing import NamedTuple
 
 from grampus.domain.schedules.outdated import Date
 from grampus.domain.schedules.schedule_names import workflow_of
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.repair_commands import Scope
 from grampus.ledger.backfills.repair_rows import RepairedDate, read_dates, read_scope
 from grampus.ledger.backfills.rows import FAILED
@@ -35,7 +34,7 @@ class RepairView(NamedTuple):
 
 def running_repairs(queries: RunQueries) -> list[RepairView]:
     """Returns those that may start a run now, the oldest first."""
-    ids = queries.database.query(_RUNNING) if queries.has_version(DATES_VERSION) else []
+    ids = queries.database.query(_RUNNING)
     return [read_repair_view(queries, id) for (id,) in ids]
 
 

@@ -9,7 +9,6 @@ from msgspec import Struct
 from grampus.domain.access.people import TokenKind, is_group
 from grampus.domain.access.table import AccessTable
 from grampus.domain.schedules.event_schedule import HOOK_TOPICS
-from grampus.ledger.apply_versions import HELD_USER_VERSION
 from grampus.ledger.runs.apply.rows.held_rows import RESTORE
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.topics.queries import HookView
@@ -104,8 +103,6 @@ def list_held_users(table: AccessTable, hooks: Sequence[HookView], now: int) -> 
 
 def count_held_users(queries: RunQueries) -> int:
     """Returns the length of `list_held_users`, without reading all tokens."""
-    if not queries.has_version(HELD_USER_VERSION):
-        return 0
     count: int = queries.database.value(
         "SELECT count(*) FROM held_user h LEFT JOIN person p USING (name) WHERE NOT p.disabled"
         " OR (p.name IS NULL AND EXISTS (SELECT 1 FROM access WHERE who = h.name))"

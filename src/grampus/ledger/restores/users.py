@@ -9,7 +9,6 @@ from grampus.ledger.access.changes import announce
 from grampus.ledger.access.people import raise_stamp
 from grampus.ledger.access.rows import has_users
 from grampus.ledger.access.tokens import end_tokens_of
-from grampus.ledger.apply_versions import HELD_USER_VERSION
 from grampus.ledger.restores.commands import DecideHeld, MarkRestored
 from grampus.ledger.runs.apply.rows.held_rows import RESTORE
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -47,7 +46,6 @@ def release_user(handler: Handler, tx: RunTransaction, command: DecideHeld) -> o
 
 
 HELD_USERS = Subject(
-    since=HELD_USER_VERSION,
     wraps=[
         after(hold_users, MarkRestored),
         after(hold_hooks, MarkRestored),

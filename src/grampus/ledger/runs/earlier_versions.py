@@ -6,7 +6,6 @@ changes, so the table `earlier_version` says this instead of the definition.
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.storage.sqlite import Database
 
 
@@ -17,8 +16,7 @@ def is_earlier_version(db: Database, workflow: str, version: int) -> bool:
 
 def is_guarded(db: Database, workflow: str, version: int) -> bool:
     """Returns True if its tasks fail where they would get wrong data, instead of warning."""
-    applied: int = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-    return applied >= GUARD_VERSION and not is_earlier_version(db, workflow, version)
+    return not is_earlier_version(db, workflow, version)
 
 
 def is_run_guarded(db: Database, run: str) -> bool:

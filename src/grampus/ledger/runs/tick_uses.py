@@ -16,7 +16,6 @@ from grampus.domain.schedules.tick_use import (
     combine,
 )
 from grampus.domain.workflow import Schedule, StartWorkflow, Wait
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
@@ -48,8 +47,6 @@ class _Uses:
     def __init__(self, db: Database, find_graph: FindGraph) -> None:
         self._db, self._find_graph = db, find_graph
         self._known: dict[str, TickUse] = {}
-        version = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
-        self._knows_readers = version >= DATES_VERSION
 
     def of(self, name: str) -> TickUse:
         if name not in self._known:
@@ -92,6 +89,6 @@ class _Uses:
         if graph not in _own_uses:
             _own_uses[graph] = use_in_definition(graph.workflow)
         sql = "SELECT grain, has_window FROM tick_reader WHERE workflow = ?"
-        row = self._db.one(sql, (graph.workflow.name,)) if self._knows_readers else None
+        row = self._db.one(sql, (graph.workflow.name,))
         asked = TickUse() if row is None else TickUse(Grain(row[0]), bool(row[1]))
         return combine([_own_uses[graph], asked])

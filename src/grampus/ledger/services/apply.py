@@ -9,7 +9,6 @@ from msgspec.structs import replace
 from grampus.domain.service import ENDPOINT_TASK, WORKBENCH
 from grampus.domain.workflow import Workflow, read_workflow
 from grampus.ledger.access.scopes import inherit_scope
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.models.rejections import Definitions
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.workflows import apply_workflow, check_needed_version
@@ -358,8 +357,7 @@ def delete_service(tx: RunTransaction, command: DeleteService) -> str | Refusal:
         retire_or_end(tx, command.at, command.name, run, "it was deleted")
     for table, column in (("service", "name"), ("service_event", "service")):
         tx.db.execute(f"DELETE FROM {table} WHERE {column} = ?", (command.name,))
-    if tx.version >= GUARD_VERSION:  # Without replicas, nothing else would end its periods.
-        record_served(tx, command.at, command.name)
+    record_served(tx, command.at, command.name)  # No replica is left to end its periods.
     forget_replaced(tx, command.name)
     tx.db.execute("DELETE FROM service_withdrawn WHERE service = ?", (command.name,))
     tx.db.execute("UPDATE workflow SET deleted = 1 WHERE name = ?", (command.name,))

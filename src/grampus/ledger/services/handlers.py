@@ -10,9 +10,6 @@ from __future__ import annotations
 from typing import Any
 
 from grampus.ledger.access.scopes import keep_scope
-from grampus.ledger.apply_versions import (
-    EXPOSURE_VERSION,
-)
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.models.commands import (
     AddModelVersion,
@@ -168,7 +165,7 @@ UPDATES = Subject(
         after_deletion(forget_version),
     ],
 )
-EXPOSURE = Subject(since=EXPOSURE_VERSION, wraps=[around(exposure.judge_exposure, ReportHealth)])
+EXPOSURE = Subject(wraps=[around(exposure.judge_exposure, ReportHealth)])
 SCOPES = Subject(
     wraps=[around(keep_scope, ApplyWorkflow, ApplyWorkflow2, ApplyService, SubmitTrial)],
 )

@@ -15,7 +15,6 @@ from grampus.domain.service import (
     finish_command,
     is_replayed,
 )
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.models.rejections import Definitions, model_text
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
@@ -92,11 +91,7 @@ def needs_confirmation(tx: RunTransaction, name: str) -> bool:
 
 def is_held_for_its_answers(tx: RunTransaction, name: str) -> bool:
     """Returns True if the newest version was rejected because it differs from the live one."""
-    return _overridable(tx, name) == REJECT_DIFFERENT
-
-
-def _overridable(tx: RunTransaction, name: str) -> str:
-    return overridable_rejection(tx.db, name, is_guarded=tx.version >= GUARD_VERSION)
+    return overridable_rejection(tx.db, name) == REJECT_DIFFERENT
 
 
 def mark_embeddings(tx: RunTransaction, command: MarkEmbeddings) -> str:
@@ -125,7 +120,7 @@ def control_update(handler: Handler, tx: RunTransaction, command: ControlUpdate)
         return handler(tx, command)
     version, step, since, preflight, rejected = row
     is_pending = preflight == PENDING
-    is_untried = command.action == ADMIT_UNTRIED and tx.version >= GUARD_VERSION
+    is_untried = command.action == ADMIT_UNTRIED
     if command.action == "admit" or is_untried:
         if not is_pending or (command.version, command.since) != (version, since):
             return Refusal("conflict", f"the rollout of {name} has changed meanwhile")
@@ -145,7 +140,7 @@ def control_update(handler: Handler, tx: RunTransaction, command: ControlUpdate)
     is_broken = rejected is not None and not is_held_for_its_answers(tx, name)
     if is_broken and tx.db.one(_ON_PROBATION, (name,)):
         return handler(tx, command)  # Of its two meanings, ending the probation is the safe one.
-    if is_pending or _overridable(tx, name):
+    if is_pending or overridable_rejection(tx.db, name):
         follows = tx.db.value("SELECT follows FROM service WHERE name = ?", (name,))
         begin_steps(tx, at, name, in_steps=False)
         tx.db.execute(

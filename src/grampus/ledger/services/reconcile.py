@@ -12,7 +12,6 @@ from grampus.domain.cluster.lease import KEEP
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState
 from grampus.domain.service import REJECT_FAILED, finish_command
 from grampus.ids import run_id
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.endpoints import STEADY_MS, withdraw_key
 from grampus.ledger.runs.apply.rows.run_rows import read_run
@@ -140,7 +139,7 @@ def _reconcile(tx: RunTransaction, at: int, name: str) -> bool:
 
 def _is_model_in_preflight(tx: RunTransaction, name: str, version: int) -> bool:
     has_model = tx.graph(name, version).workflow.tasks[0].served is not None
-    return tx.version >= GUARD_VERSION and has_model and is_in_preflight(tx, name)
+    return has_model and is_in_preflight(tx, name)
 
 
 def _read_replicas(tx: RunTransaction, at: int, name: str) -> list[Replica]:

@@ -11,14 +11,9 @@ from __future__ import annotations
 from grampus.domain.service import (
     NO_PREDECESSOR,
     OVERRIDABLE,
-    REJECT_DIFFERENT,
-    REJECT_FAILED,
     WARNED,
-    confirmation_advice,
-    finish_command,
 )
 from grampus.domain.workflow import Service
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.services.commands import ControlUpdate, RepeatSteps
@@ -111,7 +106,7 @@ def control_update(tx: RunTransaction, command: ControlUpdate) -> int | Refusal:
     if command.action == "reject":
         reject(tx, at, name, command.reason, command.by)
         return 0
-    if command.action in OVERRIDABLE and tx.version >= GUARD_VERSION:
+    if command.action in OVERRIDABLE:
         reject(tx, at, name, command.reason, kind=command.action)
         return 0
     service = tx.graph(name, version).workflow.service
@@ -159,17 +154,12 @@ def reject(
         " WHERE name = ?",
         (reason or f"by {by}", name),
     )
-    set_preflight(tx, name, kind if tx.version >= GUARD_VERSION else "")
+    set_preflight(tx, name, kind)
     tx.changed_services[name] = None
 
 
-def overridable_rejection(db: Database, name: str, *, is_guarded: bool) -> str:
-    """Returns the kind of a service's rejection if `finish` overrides it, and otherwise "".
-    `is_guarded` is False before GUARD_VERSION, whose servers must all decide by the reason."""
-    sql = "SELECT preflight, rejected FROM service WHERE name = ? AND rejected IS NOT NULL"
-    state, reason = db.one(sql, (name,)) or ("", "")
-    if is_guarded:
-        return state if state in OVERRIDABLE else ""
-    if confirmation_advice(name) in reason:
-        return REJECT_DIFFERENT
-    return REJECT_FAILED if finish_command(name) in reason else ""
+def overridable_rejection(db: Database, name: str) -> str:
+    """Returns the kind of a service's rejection if `finish` overrides it, and otherwise ""."""
+    sql = "SELECT preflight FROM service WHERE name = ? AND rejected IS NOT NULL"
+    state = db.value(sql, (name,))
+    return state if state in OVERRIDABLE else ""

@@ -39,7 +39,6 @@ from grampus.ledger.succeeded_ticks.earlier_reloads import record_early_reloads,
 from grampus.ledger.succeeded_ticks.events import DataWritten
 from grampus.ledger.succeeded_ticks.forgetting import forget_dates, is_hidden
 from grampus.ledger.tick_windows import coverage
-from grampus.ledger.tick_windows.earlier_overlaps import warn_of_overlap
 from grampus.ledger.tick_windows.succession import continue_schedules
 from grampus.storage.sqlite import Database
 
@@ -177,7 +176,6 @@ def _on_change(
             tick_links.keep_links(tx, event.run, schedule, of_run.tick, name)
             _record(tx, event, name, of_run)
         return
-    warn_of_overlap(tx, event)
     if isinstance(event, RunFinished) and event.state == RunState.SUCCEEDED:
         tick_links.keep_links_of_run(tx, event.run, schedule, of_run.tick)
         coverage.on_success(tx, event.run, schedule, of_run.tick)

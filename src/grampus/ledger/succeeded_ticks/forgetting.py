@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import name_range
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.succeeded_ticks.tick_links import OF_WORKFLOW
 from grampus.ledger.tick_windows.succession import forget_windows
@@ -35,7 +34,6 @@ def forget_dates(tx: RunTransaction, name: str, version: int, at: int) -> None:
     db.execute("DELETE FROM former_name WHERE heir = ?", (name,))
     for table in ("accepted_time", "newest_date", "failing", "date_note"):
         db.execute(f"DELETE FROM {table} WHERE workflow = ?", (name,))
-    if tx.version >= DATES_VERSION:
-        sql = "DELETE FROM open_date WHERE schedule = ? OR schedule > ? AND schedule < ?"
-        db.execute(sql, names)
+    sql = "DELETE FROM open_date WHERE schedule = ? OR schedule > ? AND schedule < ?"
+    db.execute(sql, names)
     forget_windows(tx, name)

@@ -12,7 +12,6 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.events import RunStarted, RunSubmitted, TickDone
 from grampus.ledger.tick_windows import rows
-from grampus.ledger.tick_windows.earlier_overlaps import warn_of_overlap
 
 #: `earlier` is the run that this one continues, or whose task has started it.
 _STARTED = """
@@ -71,7 +70,6 @@ def on_started(tx: RunTransaction, event: RunStarted) -> None:
         db.execute(_FIX, (event.run, covered))
         if graph.uses_covered or db.one(_HAS_SOURCE_LOADED, (event.run,)):
             db.execute(_LOAD_FROM_COVERED, (event.run,))
-    warn_of_overlap(tx, event)
 
 
 def on_success(tx: RunTransaction, run: str, schedule: str, tick: int) -> None:

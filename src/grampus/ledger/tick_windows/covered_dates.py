@@ -6,7 +6,6 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 from grampus.domain.schedules.schedule_names import schedules_of, workflow_of
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, RetryRun, SubmitRun
 from grampus.ledger.runs.flow_commands import SubmitPart
@@ -87,6 +86,5 @@ def _exists(tx: RunTransaction, run: str) -> bool:
 
 
 COVERED_DATES = Subject(
-    since=DATES_VERSION,
     wraps=[around(refuse_new_run, SubmitRun), around(refuse_retry, RetryRun, SubmitPart)],
 )

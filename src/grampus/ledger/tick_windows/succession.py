@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from grampus.domain.schedules.schedule_names import name_range, schedules_of
 from grampus.domain.schedules.window_starts import find_predecessor
 from grampus.domain.workflow import Schedule
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.former_names import with_workflow
 from grampus.storage.sqlite import Database
@@ -82,8 +81,7 @@ def _last_schedules(tx: RunTransaction, schedule: str, workflow: str) -> dict[st
 
 def forget_windows(tx: RunTransaction, workflow: str) -> None:
     db = tx.db
-    if tx.version >= DATES_VERSION:
-        db.execute("DELETE FROM tick_reader WHERE workflow = ?", (workflow,))
+    db.execute("DELETE FROM tick_reader WHERE workflow = ?", (workflow,))
     if any(_recorded_schedules(db, workflow)):
         names = name_range(workflow)
         db.execute(f"DELETE FROM tick_window WHERE {_OF_WORKFLOW}", names)

@@ -11,9 +11,6 @@ from grampus.domain.schedules.event_schedule import HOOK_TOPICS
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.workflow import Param, Schedule
 from grampus.errors import Compacted
-from grampus.ledger.apply_versions import (
-    HELD_USER_VERSION,
-)
 from grampus.ledger.runs.apply.workflows.kept_ticks import find_event
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -56,8 +53,7 @@ class WaitingEvent(Struct, frozen=True):
 def _select_hooks(queries: RunQueries) -> str:
     columns = "name, scheme, token, secret, created, author, received, events"
     columns += ", refused, refused_at, refusal"
-    if queries.has_version(HELD_USER_VERSION):
-        columns += f", '{HOOK_TOPICS}' || name IN (SELECT name FROM held_user)"
+    columns += f", '{HOOK_TOPICS}' || name IN (SELECT name FROM held_user)"
     return f"SELECT {columns} FROM hook"
 
 

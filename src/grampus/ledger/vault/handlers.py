@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from grampus.ledger.access.commands import AddPerson, GrantRole
 from grampus.ledger.access.logins import LogInByProvider
-from grampus.ledger.apply_versions import CHOICE_VERSION
 from grampus.ledger.runs.commands import DeleteWorkflow
 from grampus.ledger.services.commands import DeleteService
 from grampus.ledger.subject import Subject, after, around, on_events
@@ -26,7 +25,6 @@ VAULT = Subject(
     },
 )
 CHOICES = Subject(
-    since=CHOICE_VERSION,
     commands={PutForAll: choices.put_for_all},
     wraps=[
         after(choices.forget_choice, DeleteItem),

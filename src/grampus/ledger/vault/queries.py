@@ -9,7 +9,6 @@ from grampus.domain.access.notes import NoteRights, owner_of_note
 from grampus.domain.access.roles import Grant, Role
 from grampus.ledger.access.queries import has_users
 from grampus.ledger.access.scopes import read_scope
-from grampus.ledger.apply_versions import CHOICE_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
 _FIELDS = msgspec.json.Decoder(dict[str, str])
@@ -92,12 +91,8 @@ def sealed_items(queries: RunQueries, name: str) -> list[SealedItem]:
     ]
 
 
-def _has_limits(queries: RunQueries) -> bool:
-    return queries.has_version(CHOICE_VERSION) and has_users(queries)
-
-
 def _is_limited(queries: RunQueries) -> str:
-    return _IS_LIMITED if _has_limits(queries) else "0"
+    return _IS_LIMITED if has_users(queries) else "0"
 
 
 def is_earlier(queries: RunQueries, workflow: str, run: str = "") -> bool:
@@ -107,19 +102,19 @@ def is_earlier(queries: RunQueries, workflow: str, run: str = "") -> bool:
         "SELECT 1 FROM workflow WHERE name = ? AND is_earlier"
         " UNION ALL SELECT 1 FROM run WHERE id = ? AND is_earlier LIMIT 1"
     )
-    return not _has_limits(queries) or queries.database.one(sql, (workflow, run)) is not None
+    return not has_users(queries) or queries.database.one(sql, (workflow, run)) is not None
 
 
 def is_earlier_note(queries: RunQueries, path: str) -> bool:
     """Like `is_earlier`, for a notebook."""
     sql = "SELECT 1 FROM note WHERE path = ? AND deleted IS NULL AND is_earlier"
-    return not _has_limits(queries) or queries.database.one(sql, (path,)) is not None
+    return not has_users(queries) or queries.database.one(sql, (path,)) is not None
 
 
 def runs_earlier_note(queries: RunQueries, run: str, path: str) -> bool:
     """Like `is_earlier`, for a task that runs a notebook. That counts only if the run's author may
     change it: through `env` and params, they decide what the task does."""
-    if not _has_limits(queries):
+    if not has_users(queries):
         return True
     author = Grant(Role.AUTHOR, read_scope(queries, run).pattern)
     # Only its owner, or an admin, can have started a notebook in a home.

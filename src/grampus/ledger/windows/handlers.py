@@ -5,7 +5,6 @@ from __future__ import annotations
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.schedules.tick_use import Grain
 from grampus.domain.schedules.window import Window
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.commands import FireBackfill
 from grampus.ledger.backfills.selection import LIVE
 from grampus.ledger.backfills.ticks import tick_results
@@ -105,7 +104,6 @@ TICK_WINDOWS = Subject(
     },
 )
 FIRED_DATES = Subject(
-    since=DATES_VERSION,
     commands={NoteTickRead: note_tick_read},
     contains={FireDate: fire_with_window},
 )

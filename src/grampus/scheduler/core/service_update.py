@@ -99,7 +99,7 @@ def decide(
 
     def reject_answers(why: str) -> ControlUpdate:
         reason = f"{why}. To serve it anyway, run {finish_command(update.service)}"
-        return command(REJECT_FAILED if update.is_guarded else "reject", reason)
+        return command(REJECT_FAILED, reason)
 
     live, following = without_pinned(live), without_pinned(following)
     if update.compares_answers and (why := find_misses(live, following, EARLY_CHANCE)):

@@ -15,7 +15,6 @@ from grampus.domain.health.damage import judge_damage
 from grampus.domain.health.settings import judge_look_ups, judge_settings
 from grampus.ledger.access.scopes import list_with_all_keys
 from grampus.ledger.airflow.emulated import list_emulated
-from grampus.ledger.apply_versions import GUARD_VERSION, SHARE_VERSION
 from grampus.ledger.datasets.earlier_workflows import (
     join_conditions,
     judge_earlier,
@@ -31,7 +30,6 @@ from grampus.ledger.runs.events import (
     WorkflowApplied,
     WorkflowDeleted,
 )
-from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.services.queries.exposure import list_exposed
 from grampus.ledger.tick_windows.earlier_ticks import judge_earlier_ticks, list_earlier_schedules
@@ -104,15 +102,12 @@ class Survey:
     async def _find_open_keys(self) -> list[Condition]:
         if not self._may_have_open_keys:
             return []
-        is_upgraded = await self._query(RunQueries.has_version, SHARE_VERSION)
         workflows = await self._query(list_with_all_keys)
-        self._may_have_open_keys = bool(workflows) or not is_upgraded
+        self._may_have_open_keys = bool(workflows)
         return list(judge_open_keys(workflows))
 
     async def _find_unguarded(self) -> list[Condition]:
-        if not (
-            self._may_have_unguarded and await self._query(RunQueries.has_version, GUARD_VERSION)
-        ):
+        if not self._may_have_unguarded:
             return []
         workflows = await self._query(queries.read_unguarded)
         self._may_have_unguarded = bool(workflows)

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from grampus.domain.scalars.duration import UNITS
 from grampus.domain.workflow import Workflow
 from grampus.ids import BACKFILL_PREFIX, run_id_of_key
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.apply import MAX_TICKS
 from grampus.ledger.backfills.repair_commands import BeginRepair, Scope
 from grampus.ledger.date_states.states import DateStates
@@ -45,8 +44,6 @@ class AutomaticRepairs:
     def candidates(self, queries: RunQueries, now: int) -> list[Workflow]:
         """Returns the workflows that may get a repair now."""
         db = queries.database
-        if not queries.has_version(DATES_VERSION):
-            return []
         if (versions := db.one(_VERSIONS)) != self._versions:
             found = (newest_version(queries, name) for (name,) in db.query(_MAY_HAVE_OPTION))
             self._versions, self.workflows = versions, [x for x in found if x and x.repair]

@@ -20,7 +20,6 @@ from grampus.domain.flow.own_partitions import is_quick
 from grampus.domain.flow.partitions import NamedPartitions, name_partitions
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.templates.template import is_simple
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.datasets.empty_partitions import Lack, judge_lack
 from grampus.ledger.datasets.partition_reads import read_reader
 from grampus.ledger.date_states.awaited_dates import DateSearch
@@ -74,8 +73,6 @@ async def store_partitions(
 
 
 def _judge_reads(queries: RunQueries, work: OpenWork, rows: list[msgspec.Raw], now: int) -> Lack:
-    if not queries.has_version(DATES_VERSION):
-        return Lack("go")
     with queries.database.transaction():
         if (reader := read_reader(queries, work.run, work.index, map(_decode, rows))) is None:
             return Lack("go")

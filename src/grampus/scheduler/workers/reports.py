@@ -48,8 +48,6 @@ class ReportWriter:
         self.propose: Callable[..., Awaitable[list[object]]] = proposer.propose
         #: Gets the session and the numbers of final reports when they are acknowledged.
         self.on_acknowledged: Callable[[int, list[int]], None] = lambda session, numbers: None
-        #: Says whether the ledger can record that a task has read its tick.
-        self.knows_dates: Callable[[], bool] = lambda: False
         #: Returns a report that has unlisted files as it is to be recorded.
         self.check_unlisted: Callable[[Report], Report] = lambda report: report
         self._proposer = proposer
@@ -165,7 +163,7 @@ class ReportWriter:
         return RecordTransfers(self._clock.now(), report.session, report.n, report.transfers)
 
     def _tick_read(self, report: Report | ReportHealth) -> NoteTickRead | None:
-        if isinstance(report, ReportHealth) or not report.read_tick or not self.knows_dates():
+        if isinstance(report, ReportHealth) or not report.read_tick:
             return None
         has_window = report.read_tick == "tick_start"
         return NoteTickRead(self._clock.now(), report.session, report.n, has_window)

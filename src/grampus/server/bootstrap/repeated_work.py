@@ -13,8 +13,6 @@ from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.schedules.schedule import is_planned, next_tick, ticks_between
 from grampus.domain.schedules.tick_rules import missed_of
 from grampus.ledger.access.queries import read_table
-from grampus.ledger.apply_versions import HELD_USER_VERSION
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.datasets.queries import list_datasets
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.restores.commands import MarkRestored
@@ -75,26 +73,12 @@ class RepeatedWork(Struct, frozen=True):
     users: list[RestoredUser] = []
 
 
-def upgrade_ledger(path: Path, now: int) -> bool:
-    """Raises an old snapshot to a version that has warnings and holds. Its first server would do
-    that too, but only after it has begun to start tasks and to accept tokens. Returns False if it
-    had that version."""
-    ledger = Ledger(path)
-    try:
-        is_older = ledger.apply_version < HELD_USER_VERSION
-        _apply(ledger, RaiseVersion(now, HELD_USER_VERSION))
-        return is_older
-    finally:
-        ledger.close()
-
-
 def mark_repeated_work(path: Path, now: int, *, hold: bool) -> RepeatedWork:
     with closing(Ledger(path)) as ledger:
         return mark_ledger(ledger, now, hold=hold)
 
 
 def mark_ledger(ledger: Ledger, now: int, *, hold: bool) -> RepeatedWork:
-    _apply(ledger, RaiseVersion(now, HELD_USER_VERSION))
     db, graphs = ledger.database, GraphCache()
     queries, schedules = RunQueries(db, graphs), read_schedules(db, graphs, _ALL, "", ALL_NAMES)
     sql = "SELECT id, workflow, state FROM backfill WHERE ended IS NULL ORDER BY seq"
@@ -133,5 +117,5 @@ def _time(ms: int) -> datetime:
     return datetime.fromtimestamp(ms / 1000, UTC)
 
 
-def _apply(ledger: Ledger, command: RaiseVersion | MarkRestored) -> None:
+def _apply(ledger: Ledger, command: MarkRestored) -> None:
     ledger.apply(ledger.applied_index + 1, ledger.applied_term, [msgspec.msgpack.encode(command)])

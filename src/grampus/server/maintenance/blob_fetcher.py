@@ -22,8 +22,6 @@ from grampus.storage.blob_threads import on_blob_thread
 
 log = logging.getLogger("grampus.blobs")
 
-#: Servers that support this apply version answer `GetBlobs`.
-BATCH_VERSION = 15
 MAX_BATCH_BLOBS = 256
 #: Requests at a time. Half of the threads for blobs stay free for tasks and users.
 MAX_REQUESTS = 4
@@ -43,13 +41,7 @@ class BlobFetcher:
 
     async def fetch(self, wanted: Mapping[str, Wanted], on_fetched: Callable[[str], None]) -> int:
         """Tries once to fetch each blob, and returns how many have arrived."""
-        batching = {
-            id
-            for holders in {each.holders for each in wanted.values()}
-            for id in holders
-            if self._peers.apply_version_of(id) >= BATCH_VERSION
-        }
-        jobs = await on_blob_thread(_plan, wanted, batching)
+        jobs = await on_blob_thread(_plan, wanted)
         fetched, running = 0, set[asyncio.Task[int]]()
         async with asyncio.TaskGroup() as group:
             while jobs or running:
@@ -98,14 +90,14 @@ class BlobFetcher:
         return [hash for hash in hashes if self._blobs.size(hash) < 0]
 
 
-def _plan(wanted: Mapping[str, Wanted], batching: set[int]) -> list[_Job]:
+def _plan(wanted: Mapping[str, Wanted]) -> list[_Job]:
     """Returns the jobs, the most urgent last. The holders of a blob take turns."""
     groups = defaultdict[frozenset[int], list[str]](list)
     for hash, each in wanted.items():
         groups[each.holders].append(hash)
     jobs = list[_Job]()
     for holders in sorted(groups, key=len, reverse=True):
-        sources, batch, size = sorted(holders & batching), list[str](), 0
+        sources, batch, size = sorted(holders), list[str](), 0
         for hash in groups[holders]:
             if not sources or wanted[hash].size > PIECE_BYTES:
                 jobs.append((None, [hash]))

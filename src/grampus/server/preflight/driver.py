@@ -173,9 +173,9 @@ class PreflightDriver:
         progress = _Progress(self._clock.ticks())
         verdict = await self._find_verdict(key, progress)
         while (preflight := self._preflights.get(key)) is not None:
-            needs_standby = preflight.is_guarded and preflight.is_replayed and not progress.is_tried
+            needs_standby = preflight.is_replayed and not progress.is_tried
             admit = ADMIT_UNTRIED if needs_standby else "admit"
-            reject = verdict.rejection if preflight.is_guarded else "reject"
+            reject = verdict.rejection
             command = ControlUpdate(
                 self._clock.now(), preflight.service, preflight.following.number, preflight.step,
                 preflight.since, admit if verdict.has_passed else reject, verdict.reason, "",

@@ -22,7 +22,7 @@ async def gather_recent(
     """Leaves out the servers that don't answer. Those of the previous release aren't asked."""
     asked = GetRecentRequests(preflight.service)
     requests = [read_own(asked)]
-    if peers is not None and preflight.is_guarded:
+    if peers is not None:
         requests += [peers.request(id, asked, TIMEOUT_S) for id in peers.connected()]
     return [record for found in await asyncio.gather(*map(_read, requests)) for record in found]
 

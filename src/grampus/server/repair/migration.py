@@ -34,13 +34,16 @@ log = logging.getLogger("grampus.repair")
 BEFORE_UPGRADE = "before-upgrade"
 
 
-def migrate_snapshot(path: Path) -> None:
-    """Migrates an unpacked ledger if it needs that. It has no log, so the result is exact."""
-    if (header := read_header(path)) is not None and header.needs_migration:
-        copy = path.with_name("migrated.db")
-        copy_migrated(path, copy)
-        _empty_wal(path)
-        copy.rename(path)
+def migrate_snapshot(path: Path) -> bool:
+    """Migrates an unpacked ledger if it needs that, and returns True then. It has no log, so the
+    result is exact."""
+    if (header := read_header(path)) is None or not header.needs_migration:
+        return False
+    copy = path.with_name("migrated.db")
+    copy_migrated(path, copy)
+    _empty_wal(path)
+    copy.rename(path)
+    return True
 
 
 def migrate_node(folder: Path, disk: Disk) -> None:

@@ -48,7 +48,6 @@ from grampus.errors import (
     VaultLocked,
 )
 from grampus.ledger.access.queries import has_users
-from grampus.ledger.apply_versions import CHOICE_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -320,8 +319,7 @@ class Vault:
         if_stamp: int | None,
         by: str,
     ) -> bool | Refusal:
-        is_for_all = scope == "*" and self._queries.has_version(CHOICE_VERSION)
-        command = PutForAll if is_for_all else PutItem
+        command = PutForAll if scope == "*" else PutItem
         text, scope = msgspec.json.encode(secret), scope or "*"
         for _ in range(MAX_TRIES):
             key = await self.keys.newest()

@@ -36,7 +36,6 @@ from grampus.domain.schedules.schedule_names import (
 from grampus.domain.schedules.tick_range import read_range
 from grampus.errors import InvalidInput, Problem, Refused
 from grampus.ids import BACKFILL_PREFIX, run_id_of_key
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.backfills.commands import StartBackfill
 from grampus.ledger.backfills.repair_commands import NO_END, BeginRepair, Scope
 from grampus.ledger.links.queries import require_links
@@ -70,18 +69,9 @@ async def _propose(backend: Backend, rights: Rights, body: BackfillRequest) -> P
     if given := [name for name in _NOT_FOR_OUTDATED if getattr(body, name)]:
         raise InvalidInput([Problem(text, field=name) for name in given])
     view, scope = await _read_wanted(backend, rights, body)
-    await require_repairs(backend)
     asks_followers = body.dependents and body.without_run == "run"
     scope = replace(scope, asks_followers=asks_followers, may_append=body.confirmed)
     return await backend.reads.query(propose_repair, view, scope, rights, backend.clock.now())
-
-
-async def require_repairs(backend: Backend) -> None:
-    if not await backend.reads.query(RunQueries.has_version, DATES_VERSION):
-        raise Refused(
-            "a repair runs on the servers, and not all of them are upgraded yet. Finish the"
-            " upgrade, and try again"
-        )
 
 
 async def preview_outdated(
@@ -109,7 +99,6 @@ async def repair_of_dependents(
 ) -> BeginRepair:
     """Returns the repair that follows a plain backfill with `dependents`. Nobody knows yet which
     dates that changes, so the caller has to be allowed to run the whole pipeline."""
-    await require_repairs(backend)
     scope = Scope(start.schedule, start.first, start.last, True, may_append=body.confirmed)
     scope = await backend.reads.query(with_rights, scope, rights, ())
     require_rights(scope.pipeline, scope, rights)

@@ -23,7 +23,6 @@ from grampus.api.notes.owners import Owner, TheOwner
 from grampus.api.problems import responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.recording import record
-from grampus.api.requests.version_support import require_version
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.routes.runs.runs import RunId, TaskName, find_run
 from grampus.api.schemas.runs.visits import (
@@ -40,7 +39,6 @@ from grampus.domain.service import WORKBENCH
 from grampus.domain.workbench import is_interpreter
 from grampus.errors import Forbidden, GrampusError, NotFound, Refused
 from grampus.ledger.access.scopes import read_scope
-from grampus.ledger.apply_versions import COMMAND_STREAM_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import AttemptView, TaskView
 from grampus.ledger.services.queries.interpreters import read_interpreter
@@ -162,7 +160,6 @@ async def start_command(
         raise Refused(
             f"this client {TOO_OLD_FOR_COMMANDS}: install the release of the servers here"
         )
-    await require_version(backend, COMMAND_STREAM_VERSION, "entering a task")
     attempt = await _find_attempt(backend, run, task)
     await record(backend, f"{run}/{task}: {shlex.join(body.command) or 'shell'}"[:200])
     id = f"{attempt.session}-{backend.entropy(16).hex()}"

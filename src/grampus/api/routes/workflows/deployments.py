@@ -18,7 +18,6 @@ from pydantic import ValidationError
 
 from grampus.api.backend import Backend
 from grampus.api.definitions.file_changes import record_file_changes
-from grampus.api.definitions.project_files import guards_projects
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.deployments.datasets import list_datasets
 from grampus.api.deployments.plans import Plan, describe_other, spend_on_plan
@@ -126,7 +125,7 @@ async def get_source(
         view,
         members=[SourceMember.of(each) for each in view.members],
         takes_ancestors=True,
-        is_guarded=await guards_projects(backend),
+        is_guarded=True,
     )
 
 
@@ -141,7 +140,7 @@ async def _deploy(
     workflows, members = await read_members(backend, uploads, items, author, problems)
     if not members:
         return problems.answer(request)
-    skipped = tuple(asked.skipped) if asked.skipped and await guards_projects(backend) else ()
+    skipped = tuple(asked.skipped or ())
     deployment = Deployment(
         source=asked.source or "",
         checkout=Checkout(**asked.checkout.model_dump()) if asked.checkout else Checkout(),

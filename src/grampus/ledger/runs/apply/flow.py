@@ -14,7 +14,6 @@ from functools import cached_property
 
 from grampus.domain.flow.rules import FINAL, TaskEnd, waits_for_leader
 from grampus.domain.run import RunState, TaskState
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.airflow import AirflowJudge, Ruling
 from grampus.ledger.runs.apply.datasets.no_data import record_no_data, withdraw_after_no_data
 from grampus.ledger.runs.apply.datasets.skips import leave_bases
@@ -98,10 +97,9 @@ class Flow:
                 if index in self._graph.maps and not self._graph.is_dynamic:
                     withdraw_writes(tx, self._at, run, self._graph, index)
             leave_bases(tx, run, self._graph, passed)
-            if tx.version >= DATES_VERSION:
-                # Without a mark, a task is skipped because its run stops.
-                well = TaskState.SUCCEEDED, *([TaskState.SKIPPED] if mark else [])
-                record_no_data(tx, run, self._graph, [(i, x) for i, _, x in ended if x in well])
+            # Without a mark, a task is skipped because its run stops.
+            well = TaskState.SUCCEEDED, *([TaskState.SKIPPED] if mark else [])
+            record_no_data(tx, run, self._graph, [(i, x) for i, _, x in ended if x in well])
         for index, _, after in ended:
             self._waits[index] = None
             self._ends.pop(index, None)

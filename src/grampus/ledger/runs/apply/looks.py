@@ -19,7 +19,6 @@ from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.run import AttemptState, RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.workflow import Wait
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.airflow_rows import read_ending
 from grampus.ledger.runs.apply.flow import BY_RULE, Flow, may_start
 from grampus.ledger.runs.apply.maps import CANCELLED, is_halted
@@ -90,8 +89,7 @@ def end_look(
         task = graph.task(index)
         delay = max(next_look(task, command.exception), least_delay(task, command))
         due = min(at + delay, look.due)
-        if tx.version >= DATES_VERSION:
-            due = min(due, last_chance(task, command.exception, at, look.due))
+        due = min(due, last_chance(task, command.exception, at, look.due))
         if graph.is_airflow and (wanted := read_ending(tx.db, row.id, index, attempt).due):
             due = min(max(at, wanted), look.due)
         make_ready(

@@ -9,7 +9,6 @@ from __future__ import annotations
 from typing import Literal, NamedTuple
 
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, task_index
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.dataset_rows import has_claims, trial_of
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
@@ -24,23 +23,20 @@ CROSS JOIN dataset_writer w USING (name, trial)
 CROSS JOIN attempt a ON a.session = w.session AND a.n = w.n
 WHERE own.run = ? AND own.idx = ? LIMIT 1
 """
-#: SQL for the claims `own` of the task ?1, ?2, and the claims `other` that overlap them. From
-#: DATES_VERSION on, that includes those on the folders above and below.
-OVERLAPPING = f"""
+#: SQL for the claims `own` of the task ?1, ?2, and the claims `other` that overlap them,
+#: including those on the folders above and below.
+OVERLAPPING = """
 FROM (
     WITH RECURSIVE mine AS (
         SELECT name, trial, part FROM partition_claim WHERE run = ?1 AND idx = ?2
-    ), nested AS (
-        SELECT * FROM mine
-        WHERE (SELECT value FROM meta WHERE key = 'apply_version') >= {DATES_VERSION}
     ), above AS (
-        SELECT name, trial, part, 0 AS is_above FROM nested UNION
+        SELECT name, trial, part, 0 AS is_above FROM mine UNION
         SELECT name, trial, rtrim(rtrim(part, replace(part, '/', '')), '/'), 1 FROM above
         WHERE instr(part, '/')
     )
     SELECT name, trial, part AS first, part AS last FROM mine
     UNION ALL SELECT name, trial, part, part FROM above WHERE is_above
-    UNION ALL SELECT name, trial, part || '/', part || '/' || char(0x10ffff) FROM nested
+    UNION ALL SELECT name, trial, part || '/', part || '/' || char(0x10ffff) FROM mine
 ) own CROSS JOIN partition_claim other INDEXED BY partition_claim_by_part
 ON other.name = own.name AND other.trial = own.trial AND other.part BETWEEN own.first AND own.last
 """

@@ -10,7 +10,6 @@ from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.definition.labels import NO_LABELS, Labels
 from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.run import TaskState, Value
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.labels.rows import only_labeled
 from grampus.ledger.runs.earlier_versions import is_earlier_version
 from grampus.ledger.runs.failing import read_failing
@@ -118,9 +117,7 @@ class RunQueries:
         return self._version >= version
 
     def is_guarded(self, workflow: str, version: int) -> bool:
-        """Like `earlier_versions.is_guarded`, but it remembers the apply version."""
-        if not self.has_version(GUARD_VERSION):
-            return False
+        """Like `earlier_versions.is_guarded`."""
         return not is_earlier_version(self._db, workflow, version)
 
     def workflow(

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 from grampus.domain.service import EXPOSED
-from grampus.ledger.apply_versions import EXPOSURE_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
 def list_exposed(queries: RunQueries) -> list[str]:
     """Returns the services that may be open only because an earlier release has published them."""
-    if not queries.has_version(EXPOSURE_VERSION):
-        return []
     rows = queries.database.query(
         "SELECT DISTINCT p.service FROM replica p"
         " CROSS JOIN attempt a ON a.run = p.run AND a.ended IS NULL"

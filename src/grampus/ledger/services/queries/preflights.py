@@ -9,7 +9,6 @@ from msgspec import Struct
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.service import PENDING, WAIVED, holdout_workflow, is_replayed
 from grampus.ids import next_run_id, run_id_of_key
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.models.rejections import Definitions, model_text
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.models import is_scored_in_run
@@ -59,8 +58,6 @@ class Preflight(Struct, frozen=True):
     is_recorded: bool = False
     #: True if there is a holdout that the replicas can't be asked to predict.
     is_scored_in_run: bool = False
-    #: True once all servers keep recent requests, and know standbys.
-    is_guarded: bool = False
 
     @property
     def key(self) -> str:
@@ -118,7 +115,6 @@ def read_preflights(queries: RunQueries, sql: str, value: str) -> list[Preflight
                     after.service.compares, after.service.max_disagreement,
                     is_recorded=bool(before.service and before.service.record),
                     is_scored_in_run=is_scored_in_run(ledger.db, before, after),
-                    is_guarded=queries.has_version(GUARD_VERSION),
                 )
             )  # fmt: skip
     return found

@@ -15,7 +15,6 @@ from grampus.domain.service import EXPOSED, ReplicaState, is_replayed, revision_
 from grampus.domain.workbench import is_interpreter, setup_in
 from grampus.domain.workflow import Task
 from grampus.ledger.access.queries import has_users
-from grampus.ledger.apply_versions import GUARD_VERSION
 from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.models.followed import (
     explain_unfollowed,
@@ -239,7 +238,6 @@ def list_updates(queries: RunQueries) -> list[UpdateInStep]:
                 name, version, live, step, since, bool(paused), rules, began, compares,
                 has_second_opinions=has_second_opinions(queries, name, version),
                 is_repeated=is_repeated, awaits_live=live_since is None,
-                is_guarded=queries.has_version(GUARD_VERSION),
             )
         )  # fmt: skip
     return found
@@ -317,8 +315,7 @@ def _service(
 
 
 def _ways_out(queries: RunQueries, name: str) -> tuple[str, ...]:
-    is_guarded = queries.has_version(GUARD_VERSION)
-    if overridable_rejection(queries.database, name, is_guarded=is_guarded):
+    if overridable_rejection(queries.database, name):
         return "retry", "finish"
     return ("retry",)
 

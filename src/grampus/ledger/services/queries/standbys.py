@@ -56,7 +56,7 @@ def list_comparisons(queries: RunQueries, *names: str) -> list[Preflight]:
         replace(each, live=replace(each.live, answers_since=each.since))  # Although it is leaving.
         for name in names or list_standbys(queries)
         for each in read_preflights(queries, _ON_PROBATION, name)
-        if each.is_guarded and each.is_replayed and each.compares and not each.is_scored_in_run
+        if each.is_replayed and each.compares and not each.is_scored_in_run
     ]
 
 

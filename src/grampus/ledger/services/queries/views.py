@@ -68,8 +68,6 @@ class UpdateInStep(Struct, frozen=True):
     #: version has yet to answer again.
     is_repeated: bool = False
     awaits_live: bool = False
-    #: True if the ledger knows the OVERRIDABLE rejections.
-    is_guarded: bool = False
 
 
 class Probation(Struct, frozen=True):

@@ -16,7 +16,6 @@ from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Change, version_name
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.datasets.earlier_reads import copy_view, record_view
 from grampus.ledger.runs.apply.datasets.handing_on import leave, record_seen
 from grampus.ledger.runs.apply.datasets.named_partitions import (
@@ -239,7 +238,7 @@ def why_no_commit(
         if why := why_bad_offer(tx, report, run, graph, index, name):
             return why
         base, change = VersionKey(name, *use[:2]), _CHANGE.decode(use[2])
-        if tx.version >= DATES_VERSION and (why := why_emptied(db, graph, index, base, change)):
+        if why := why_emptied(db, graph, index, base, change):
             return why
         if not _is_holder(tx, report, run, graph, index, name):
             if why := _why_too_late(tx, run, graph, index, base):

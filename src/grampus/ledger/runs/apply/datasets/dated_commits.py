@@ -20,7 +20,6 @@ from grampus.domain.datasets.layers import (
 from grampus.domain.datasets.partition_names import LOOSE, depth_of, select, takes_all
 from grampus.domain.datasets.partition_states import ABSENT, EXPIRED
 from grampus.domain.schedules.outdated import OVERRULED
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.datasets.partition_commits import Changes, Commit, add_partitions
 from grampus.ledger.runs.apply.datasets.stack_rows import outdate_writer, save_stacks
 from grampus.ledger.runs.apply.datasets.versions import Source
@@ -184,7 +183,7 @@ def publish_partitions(
     tx: RunTransaction, writer: DatedWriter | None, commit: Commit, draft: str, source: Source
 ) -> int | None:
     """Adds the changes and the layers of the line `draft` to its outer line."""
-    rows = tx.db.query(_DRAFTED, (commit.name, draft)) if tx.version >= DATES_VERSION else []
+    rows = tx.db.query(_DRAFTED, (commit.name, draft))
     parts = [part for (part,) in rows]
     if not parts:
         return add_partitions(tx, commit, source)

@@ -1,4 +1,4 @@
-"""Warns a date that overwrites what a later one has written, as it can before DATES_VERSION."""
+"""Warns a date that overwrites what a later one has written."""
 
 from __future__ import annotations
 

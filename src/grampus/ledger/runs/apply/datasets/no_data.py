@@ -12,7 +12,6 @@ from grampus.domain.datasets.no_data import NO_DATA
 from grampus.domain.datasets.options import partition_templates, write_in_full
 from grampus.domain.datasets.partition_names import MAX_PARTITIONS, select
 from grampus.domain.run import TaskState
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.datasets.link_names import read_named
 from grampus.ledger.runs.apply.datasets.named_partitions import link_named_partitions
 from grampus.ledger.runs.apply.datasets.task_commits import withdraw_writes
@@ -85,7 +84,7 @@ def _may_write(graph: Graph, index: int, state: TaskState) -> bool:
 def withdraw_after_no_data(tx: RunTransaction, at: int, run: str, graph: Graph, index: int) -> None:
     """Call it when the rules skip a task. If a task before it had no data, a first run of the date
     would write nothing here, so its earlier writes go."""
-    if (graph.task(index).writes or index in graph.starts) and tx.version >= DATES_VERSION:
+    if graph.task(index).writes or index in graph.starts:
         without_data = (each for (each,) in tx.db.query(_WITHOUT_DATA, (run,)))
         if any(graph.ancestors[index] >> each & 1 for each in without_data):
             withdraw_writes(tx, at, run, graph, index, own=True)

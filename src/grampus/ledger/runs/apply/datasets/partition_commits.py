@@ -15,7 +15,6 @@ from grampus.domain.datasets.partition_states import ABSENT
 from grampus.domain.datasets.partitions import DATA_BYTES
 from grampus.domain.datasets.versions import Content
 from grampus.ids import content_hash
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.datasets.earlier_outdating import (
     StateGroups,
     Writer,
@@ -243,7 +242,7 @@ def add_partitions(tx: RunTransaction, commit: Commit, source: Source) -> int | 
     if commit.goes_back and not key.trial:
         db.execute(_INHERIT_ORIGINS, (key.name, key.version))
         update_undone_partitions(tx, key, is_whole=bool(source.restored) or commit.is_undo)
-    if tx.version >= DATES_VERSION and not commit.has_layers:
+    if not commit.has_layers:
         if commit.goes_back and not key.trial:
             is_whole = bool(source.restored) or commit.is_undo
             take_stacks_back(tx, source.at, key, commit.changes, commit.to, is_whole=is_whole)

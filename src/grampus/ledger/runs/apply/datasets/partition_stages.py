@@ -7,7 +7,6 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.domain.datasets.partition_names import select, takes_all
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.datasets.dated_partitions import why_needs_tick
 from grampus.ledger.runs.apply.datasets.partition_commits import Changes, Commit, why_unfit
 from grampus.ledger.runs.apply.datasets.write_refusals import why_lossy
@@ -56,13 +55,12 @@ def why_bad_offer(
         return ""
     if stage.expected != len(stage.changes):
         return f"its worker did not report which partitions of dataset {name} it has written"
-    has_dates = tx.version >= DATES_VERSION
-    named = select(selectors, stage.changes)[0] if has_dates else selectors
+    named = select(selectors, stage.changes)[0]
     if not takes_all(selectors) and (others := stage.changes.keys() - set(named)):
         return f"it has written {name}/{min(others)}, which isn't in its `writes`"
     commit = Commit(name, line, stage.depth, stage.changes)
     why = why_unfit(db, commit) or why_needs_tick(tx, run, index, commit)
-    return why_lossy(tx, report.at, run, graph, index, commit) if has_dates and not why else why
+    return why or why_lossy(tx, report.at, run, graph, index, commit)
 
 
 def take_offer(db: Database, report: ReportAttempt, name: str, line: str) -> Commit | None:

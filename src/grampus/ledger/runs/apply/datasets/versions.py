@@ -7,7 +7,6 @@ from typing import NamedTuple
 
 from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Content
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.datasets.handing_on import record_write
 from grampus.ledger.runs.apply.datasets.stack_rows import delete_stacks
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -94,8 +93,7 @@ def _end_partitions(tx: RunTransaction, last: VersionKey) -> None:
         "UPDATE dataset_partition SET last = ?3 WHERE name = ?1 AND line = ?2 AND last IS NULL",
         last,
     )
-    if tx.version >= DATES_VERSION:
-        delete_stacks(tx, last.name, last.trial)
+    delete_stacks(tx, last.name, last.trial)
 
 
 def _forget_partitions(tx: RunTransaction, name: str, line: str, versions: Collection[int]) -> None:
@@ -168,6 +166,5 @@ def delete_all_versions(tx: RunTransaction, at: int, name: str, trial: str) -> i
     versions = [version for (version,) in tx.db.query(sql, (name, trial))]
     delete_versions(tx, at, name, trial, versions)
     _end_partitions(tx, VersionKey(name, trial, max(versions, default=0)))
-    if tx.version >= DATES_VERSION:
-        tx.db.execute("DELETE FROM replaced_version WHERE name = ? AND line = ?", (name, trial))
+    tx.db.execute("DELETE FROM replaced_version WHERE name = ? AND line = ?", (name, trial))
     return len(versions)

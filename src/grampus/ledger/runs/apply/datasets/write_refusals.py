@@ -1,4 +1,4 @@
-"""Refuses the commits that would lose rows, or add them twice. Needs DATES_VERSION."""
+"""Refuses the commits that would lose rows, or add them twice."""
 
 from __future__ import annotations
 

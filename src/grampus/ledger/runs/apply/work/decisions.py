@@ -7,7 +7,6 @@ from grampus.domain.flow.elements import FIRST_ELEMENT, element_index
 from grampus.domain.flow.rules import waits_for_leader
 from grampus.domain.run import TaskState
 from grampus.domain.workflow import Approve, StartWorkflow
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.datasets.no_data import link_skipped_reader
 from grampus.ledger.runs.apply.datasets.task_commits import withdraw_writes
 from grampus.ledger.runs.apply.flow import BY_RULE, Flow
@@ -91,7 +90,7 @@ def _decide(tx: RunTransaction, at: int, decision: Decision) -> bool:
         end_task(tx, at, row, graph, (index, TaskState.WAITING, TaskState.FAILED), decision.reason)
         return True
     lacks_data = decision.outcome == "skip" and decision.reason.startswith(NO_DATA)
-    if lacks_data and tx.version >= DATES_VERSION:
+    if lacks_data:
         if not link_skipped_reader(tx, row.id, graph, index):
             open_work(tx, at, row.id, task.name, index, "decide", because)
             return True

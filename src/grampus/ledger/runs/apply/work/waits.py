@@ -11,7 +11,6 @@ from grampus.domain.definition.polling import looking_limit
 from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.run import TaskState
 from grampus.domain.scalars.duration import format_duration
-from grampus.ledger.apply_versions import DATES_VERSION
 from grampus.ledger.runs.apply.flow import BY_RULE, Flow
 from grampus.ledger.runs.apply.progress import end_task, finish_run_if_done, start_awaited_runs
 from grampus.ledger.runs.apply.rows.run_rows import read_run, table_of
@@ -36,7 +35,7 @@ def decide_waits(tx: RunTransaction, command: DecideWaits) -> list[bool] | Refus
 
 def _decide(tx: RunTransaction, at: int, decision: WaitDecision) -> bool:
     """Applies a finding. Returns False if the wait has already ended."""
-    if tx.version >= DATES_VERSION and (counts := decide_date_wait(tx, at, decision)) is not None:
+    if (counts := decide_date_wait(tx, at, decision)) is not None:
         return counts
     run, index = decision.run, decision.index
     if decision.outcome == "later":

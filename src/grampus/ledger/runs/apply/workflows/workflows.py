@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import DATES_VERSION, SHARE_VERSION
 from grampus.ledger.labels.rows import store_labels
 from grampus.ledger.runs.apply.progress import start_queued_runs
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -63,9 +62,9 @@ def apply_workflow(
             (command.name, version),
         )
         # Publishing it again is what ends the options that the upgrade has given it.
-        is_earlier = tx.version >= DATES_VERSION and is_earlier_version(db, command.name, version)
+        is_earlier = is_earlier_version(db, command.name, version)
         if newest == content and not deleted and not is_earlier:
-            is_open = tx.version >= SHARE_VERSION and has_all_keys(db, command.name, version)
+            is_open = has_all_keys(db, command.name, version)
             if tx.actor is None or not (is_open or awaits_team(db, command.name, version)):
                 return version, False
     version = given + 1
