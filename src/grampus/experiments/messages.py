@@ -122,4 +122,3 @@ class MakingTask(Struct):
     setup: TaskSetup
     #: The names of all files that it has kept.
     kept: list[str]
-    is_guarded: bool

@@ -40,12 +40,7 @@ def _prepare() -> PreparedModel:
     archive = Path("code.zip")
     sent = bundle_files(archive, Path("code")) if archive.exists() else {}
     kept = {name: partial(_kept_file, name) for name in task.kept}
-    try:
-        return prepare(Path("model"), made_by=TaskCode(task.setup, lambda: sent, kept))
-    except GrampusError:
-        if task.is_guarded:
-            raise
-        return prepare(Path("model"), is_guarded=False)
+    return prepare(Path("model"), made_by=TaskCode(task.setup, lambda: sent, kept))
 
 
 def _kept_file(name: str) -> Path:

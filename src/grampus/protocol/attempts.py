@@ -173,11 +173,9 @@ class Invocation(Struct, frozen=True, array_like=True):
     is_last_step: bool = False
     #: For a gang: each distinct `Register.path` of its workers.
     worker_paths: tuple[str, ...] = ()
-    #: Whether its workflow has the rules of `format: 3`.
-    is_format_3: bool = False
-    #: It fails where it would give a wrong result or lose data. Versions that were published before
-    #: the upgrade only warn.
-    is_guarded: bool = False
+    #: Only workers of 0.8 read these two, which have to be True for them.
+    unused_1: bool = True
+    unused_2: bool = True
     #: The servers have MLflow, and its client in the task is to reach them by default.
     has_mlflow: bool = False
     #: Later tasks get the bundle as it was published, so they would miss a change to its files.

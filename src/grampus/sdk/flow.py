@@ -56,7 +56,6 @@ from grampus.sdk.tracing.trace import Place, Trace, current_trace, display_path
 from grampus.sdk.tracing.trace import Traced as Traced  # Programs import it from this module.
 from grampus.system.project_root import find_root
 from grampus.tasks.cache.hints import watch_function
-from grampus.tasks.guard import is_guarded
 from grampus.tasks.signatures.annotations import annotations_of, resolved
 from grampus.tasks.signatures.arguments import as_json
 
@@ -446,7 +445,7 @@ def _refuse_during_import(module: str) -> None:
         getattr(sys.modules.get(module), "__spec__", None), "_initializing", False
     )
     is_in_task = "GRAMPUS_TASK" in os.environ or WORKFLOW_MODULE in os.environ
-    if is_importing and is_in_task and is_guarded():
+    if is_importing and is_in_task:
         raise UsageError(
             f"`{module}` publishes or runs its workflow when it is imported, and each task imports"
             ' it. Move those lines below `if __name__ == "__main__":`'

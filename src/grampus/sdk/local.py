@@ -274,7 +274,7 @@ class _Worker:
             self.local.outputs[task.name] = self._try(task, task.name, {})
             return
         results, failures, partials = list[Any](), list[Exception](), self.decisions.partials
-        items = self.decisions.list_items(task, partial(self.differences.warn, task, "map"))
+        items = self.decisions.list_items(task)
         self.selectors |= self.decisions.name_partitions(task)
         made = partials[task.name] = list[Any]()
         stops = self.workflow.on_failure == "stop" and task.cleanup is None

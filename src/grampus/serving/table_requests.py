@@ -12,7 +12,6 @@ from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.serving.refusal import Refusal
 from grampus.serving.request_body import Body
 from grampus.serving.tensors import from_json
-from grampus.tasks.guard import is_guarded
 from grampus.tasks.models.table_model import (
     BOOLEANS,
     DECLARE_TYPES,
@@ -100,7 +99,7 @@ def _parsed(name: str, texts: list[str | None], column: Column) -> list[Any]:
         return values
     numbers = sum(type(value) in (int, float) for value in values)
     # A few cells such as `-` don't show that the model takes the numbers beside them as text.
-    is_mixed = 2 * numbers >= len(values) - values.count(None) and is_guarded()
+    is_mixed = 2 * numbers >= len(values) - values.count(None)
     if (str in types and not is_mixed) or not column.categories.isdisjoint(filter(None, texts)):
         return [read(text or "") for text in texts]
     raise Refusal(

@@ -87,8 +87,6 @@ class InvocationFields(Protocol):
     @property
     def result_is_read(self) -> bool: ...
     @property
-    def is_guarded(self) -> bool: ...
-    @property
     def later_uses(self) -> bytes: ...
     @property
     def inputs(self) -> dict[str, Value]: ...
@@ -410,7 +408,6 @@ def identity_variables(invocation: InvocationFields) -> dict[str, str]:
         "GRAMPUS_TICK_START": str(min(ends)),
         "GRAMPUS_TICK_END": str(max(ends)),
         "GRAMPUS_TICK_TZ": invocation.tz,
-        **({} if invocation.is_guarded else {"GRAMPUS_GUARDED": "false"}),
     }
 
 

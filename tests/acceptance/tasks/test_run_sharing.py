@@ -504,24 +504,23 @@ def test_steps_get_the_threshold_of_the_collector_that_a_script_has(user, own):
 
 
 LATE_IMPORT = """
-import os, sys
+import os
 from grampus.tasks.reuse.run.exit_handlers import ExitHandlers
 handlers = ExitHandlers(os.path.dirname(__file__))
-handlers.is_in_function, handlers.allows_late_imports = True, sys.argv[1] == "True"
+handlers.is_in_function = True
 import lazy
 print(handlers.describe_urgent())
 """
 
 
-@pytest.mark.parametrize("has_data_rules", [False, True])
-def test_a_late_import_still_saves_before_the_commit_of_a_stored_workflow(tmp_path, has_data_rules):
+def test_the_exit_handler_of_a_library_that_a_step_imports_may_wait(tmp_path):
     write_files(
         tmp_path, {"lazy.py": "import atexit; atexit.register(int)", "project/a.py": LATE_IMPORT}
     )
-    command = [sys.executable, "project/a.py", str(has_data_rules)]
+    command = [sys.executable, "project/a.py"]
     env = os.environ | {"PYTHONPATH": str(tmp_path)}
     reason = subprocess.check_output(command, cwd=tmp_path, env=env, text=True, timeout=60)
-    assert ("had to run before its commit" in reason) != has_data_rules
+    assert reason.strip() == ""
 
 
 def test_a_step_and_its_children_see_nothing_of_the_sharing(user):

@@ -318,17 +318,10 @@ def test_a_received_path_is_no_name_for_an_upload(refusals_of, body, is_refused)
     check(found, "a received path is absolute" * is_refused)
 
 
-def test_a_version_from_before_the_upgrade_only_gets_a_warning():
-    def call(is_guarded):
-        checks = Checks(
-            encode_uses([LaterUse(("rows",), (), "`b`")]), found.append, False, is_guarded
-        )
-        return checks.call(lambda rows: rows.pop(), ([1],), {}, lambda result: result)
-
-    found = []
-    assert (call(False), len(found)) == (1, 1)
+def test_a_lost_change_is_not_retried():
+    checks = Checks(encode_uses([LaterUse(("rows",), (), "`b`")]), pytest.fail)
     with pytest.raises(TaskFailure) as raised:
-        call(True)
+        checks.call(lambda rows: rows.pop(), ([1],), {}, lambda result: result)
     assert not covers(Retry(max=3), Failure(1, raised.value.names))
 
 

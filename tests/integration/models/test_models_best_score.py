@@ -151,7 +151,7 @@ def test_load_and_update_refuse_a_module_that_is_not_stored(models, monkeypatch)
         ("urllib3==1.0", False),
     ],
 )
-def test_load_refuses_packages_that_change_answers(models, monkeypatch, capsys, pin, is_refused):
+def test_load_refuses_packages_that_change_answers(models, pin, is_refused):
     Path("twice.py").write_text("def predict(x): return x * 2")
     models.add("m", "twice:predict", requires=[pin], alias="prod")
     if is_refused:
@@ -159,9 +159,6 @@ def test_load_refuses_packages_that_change_answers(models, monkeypatch, capsys, 
             models.load("m@prod")
     loaded = models.load("m@prod", check_packages=not is_refused)
     assert loaded.predict({"x": np.ones(1)})["predict"] == [2]
-    monkeypatch.setenv("GRAMPUS_GUARDED", "false")
-    models.load("m@prod")
-    assert ("was made with" in capsys.readouterr().err) == is_refused
 
 
 def test_an_onnx_model_loads_whatever_has_trained_it():

@@ -116,11 +116,6 @@ def test_two_versions_and_the_caller_each_keep_their_modules(
     for module in ("own_unstored", "own_plain.rates"):
         with pytest.raises(ImportError, match=f"imports '{module}', which isn't stored with it"):
             ask(versions[0], f"__import__('{module}')")
-    monkeypatch.setenv("GRAMPUS_GUARDED", "false")
-    assert ask(versions[0], "__import__('own_unstored').RATE") == 7
-    assert "imports 'own_unstored', which isn't stored with it" in capsys.readouterr().err
-    assert ask(versions[0], "importlib.import_module('own_plain.rates').RATE") == 8
-    assert "imports 'own_plain.rates', which isn't stored" in capsys.readouterr().err
     with pytest.raises(ModuleNotFoundError, match="own_nowhere"):
         ask(versions[0], "__import__('own_nowhere')")
 

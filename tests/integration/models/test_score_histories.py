@@ -128,19 +128,15 @@ def test_a_file_that_scoring_has_not_written_is_never_replaced():
     assert results() == {"f.csv": 2, "g.csv": 4, "other.csv": 8}
 
 
-def test_a_refusal_names_the_results_and_an_earlier_version_only_warns(capsys, monkeypatch):
+def test_a_refusal_names_the_results():
     write("monday/f.csv", 1)
     write("tuesday/f.csv", 2)
     score("monday")
     with pytest.raises(TaskFailure, match=r"out/f.csv has the results of \S+/monday/f.csv"):
         score("tuesday")
-    monkeypatch.setenv("GRAMPUS_GUARDED", "false")
-    score("tuesday")
-    monkeypatch.delenv("GRAMPUS_GUARDED")
-    assert ("has the results of" in capsys.readouterr().out, results()) == (True, {"f.csv": 4})
-    os.rename("tuesday/f.csv", "tuesday/g.csv")
-    with pytest.raises(TaskFailure, match=r"tuesday/f.csv, which is gone"):
-        score("tuesday")
+    os.rename("monday/f.csv", "monday/g.csv")
+    with pytest.raises(TaskFailure, match=r"monday/f.csv, which is gone"):
+        score("monday")
 
 
 @pytest.mark.parametrize("old", ["part-00000-3f2a-c000.csv", "part.1.csv"])

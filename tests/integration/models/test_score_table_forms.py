@@ -13,7 +13,7 @@ import pytest
 
 from grampus.domain.model import Signature, Tensor
 from grampus.domain.workflow import Score
-from grampus.tasks.failure import TaskFailure, fail
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.model import Model
 from grampus.tasks.scoring.files import find_files
 from tests.support.zoo.entry import Entry
@@ -222,14 +222,14 @@ def test_earlier_results_below_a_folder_are_no_input(score) -> None:
         "in/*/a.csv": ["old/a.csv"],
     }.items():
         notes = []
-        found = find_files([pattern], "out", notes.append, refuse=fail)
+        found = find_files([pattern], "out", notes.append)
         assert [file.result for file in found] == expected, pattern
         assert bool(notes) == (pattern == "in/*")
     for name in inputs:
         Path("in", name).unlink()
     Path("in/_SUCCESS").touch()
     with pytest.raises(TaskFailure, match=r"in has only results .*/in/old$"):
-        find_files(["in"], "out", refuse=fail)
+        find_files(["in"], "out")
     Path("in/cat.jpg").touch()
     found = find_files(["in"], "out", takes_files=lambda: True)
     assert [file.result for file in found] == ["_SUCCESS", "cat.jpg"]

@@ -329,10 +329,6 @@ def test_a_type_that_is_unknown_and_matters_has_to_be_declared(tmp_path, capsys)
     with in_process(add(entry, tmp_path, strict=False)) as served:
         with pytest.raises(TaskFailure, match=refused["score_csv"]):
             WAYS["score_csv"](served, entry, entry.table)
-        with pytest.MonkeyPatch.context() as patch:
-            patch.setenv("GRAMPUS_GUARDED", "false")
-            WAYS["score_csv"](served, entry, entry.table)
-    assert "warning: column zip can be read as text" in capsys.readouterr().out
     assert "--example" in describe_guess(read_folder(tmp_path / "version"))
 
 
@@ -413,11 +409,9 @@ def test_a_wrong_column_is_the_callers_error(tmp_path, name, row, text):
     assert (answer.status_code, text in answer.text) == (400, True), answer.text
 
 
-def test_a_dash_in_a_csv_request_does_not_turn_numbers_into_text(tmp_path, monkeypatch):
+def test_a_dash_in_a_csv_request_does_not_turn_numbers_into_text(tmp_path):
     entry = fitted(lambda: with_function(own.in_hamburg), "zip")(tmp_path)
     with in_process(add(entry, tmp_path)) as served:
         assert post(served, served.invocations, "zip\n20095\nSW1\nEC2\n", "text/csv")
         with pytest.raises(Refused, match="can be text or not"):
             post(served, served.invocations, "zip\n20095\n-\n", "text/csv")
-        monkeypatch.setenv("GRAMPUS_GUARDED", "false")
-        assert post(served, served.invocations, "zip\n20095\n-\n", "text/csv")

@@ -76,7 +76,6 @@ def test_the_environment_is_a_white_list_and_says_what_runs(bench: Bench) -> Non
         "GRAMPUS_TICK_START": "1767323045000",
         "GRAMPUS_TICK_END": "1767323045000",
         "GRAMPUS_TICK_TZ": "Europe/Paris",
-        "GRAMPUS_GUARDED": "false",  # `Bench` runs versions from before the upgrade.
         "GRAMPUS_OUTPUT": str(bench.folder / "output"),
     }
     others = {name for name in env if not name.startswith("GRAMPUS")}

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import msgspec
 import pytest
 
 from grampus.domain.flow.conditions import Scope, evaluate_condition, evaluate_list
 from grampus.domain.schedules.event_schedule import decide_start
-from grampus.domain.templates.references import STRICT, TemplateError
+from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import render
 from grampus.domain.worker_task import for_worker, needed_definitions
 from grampus.sdk.loading.yaml.dump import dump
@@ -30,8 +29,7 @@ def full(text):
 
 
 def ask(when, strict=True):
-    known = msgspec.structs.replace(scope(strict), is_guarded=strict)
-    return evaluate_condition(f"{{{{ {full(when)} }}}}", known)
+    return evaluate_condition(f"{{{{ {full(when)} }}}}", scope(strict))
 
 
 GUESSES = {
@@ -75,11 +73,6 @@ def test_a_condition_that_would_guess_fails_with_advice(when):
     found = ask(when)
     assert found.outcome == "fail"
     assert GUESSES[when] in found.reason
-
-
-@pytest.mark.parametrize("when", GUESSES)
-def test_a_stored_condition_keeps_its_meaning(when):
-    assert ask(when, strict=False).outcome in ("go", "skip")
 
 
 @pytest.mark.parametrize(
@@ -130,13 +123,11 @@ def rendered(text):
 def test_a_condition_within_a_template_does_not_guess(text):
     with pytest.raises(TemplateError, match="the text"):
         rendered(text)
-    assert render(full(text), scope().values() | {STRICT: None}, quote=True).startswith("deploy")
 
 
 def test_the_rest_of_a_template_keeps_the_rules_of_jinja():
-    text = (
-        "{% if $word %}{{ $word | int }} {{ $empty or 'x' }}{% endif %}{% if $empty %}!{% endif %}"
-    )
+    text = "{% if $word %}{{ $word | int(0) }} {{ $empty or 'x' }}{% endif %}"
+        "{% if $empty %}!{% endif %}"
     assert rendered(text) == "0 x"
 
 

@@ -125,7 +125,7 @@ def test_a_new_field_of_an_invocation_is_considered_for_the_key():
     neither += " checkpoint_origin earlier_files lost_attempts cache passes_exception splits_files"
     neither += " file_warnings team bucket hide_data hides_secrets dataset_format dataset_warnings"
     neither += " file_dates is_last_step"
-    neither += " splits_columns worker_paths is_format_3 has_mlflow is_guarded has_later_readers"
+    neither += " splits_columns worker_paths unused_1 unused_2 has_mlflow has_later_readers"
     assert set(Invocation.__struct_fields__) == set(f"{in_key} {in_record} {neither}".split())
 
 

@@ -147,7 +147,6 @@ def test_unknown_versions_are_asked_for(add, model, setup):
     with pytest.raises(InvalidInput, match=r"version that the job had is unknown.*--env"):
         add(model, sent, setup=setup)
     assert add(model, sent, setup=setup, requires=["pandas==1"])[0] == ("pandas==1",)
-    assert add(model, sent, setup=setup, is_guarded=False)
 
 
 def test_what_a_pickle_records_is_enough_for_a_plain_estimator(add):

@@ -5,7 +5,6 @@ from datetime import date
 from pathlib import Path
 
 import pytest
-from msgspec.structs import replace
 
 from grampus import task, template, workflow
 from grampus.domain.schedules.event_schedule import decide_start
@@ -146,19 +145,6 @@ def test_a_dynamic_workflow_passes_its_param_instead():
     assert dynamic.local(case="param", tick=TICK).outputs["dynamic"] == repr(date(2026, 11, 5))
 
 
-def test_a_dynamic_workflow_that_was_published_earlier_still_gets_the_braces(monkeypatch):
-    traced = dynamic.trace()
-    stored = replace(traced, workflow=replace(traced.workflow, data_rules=0))
-    monkeypatch.setattr(dynamic, "trace", lambda: stored)
-    with pytest.warns(UserWarning, match="keeps its braces"):
-        assert TEXT in str(dynamic.local(case="argument").outputs)
-
-
-def test_an_event_with_a_bad_number_only_starts_a_version_from_before_the_upgrade():
+def test_an_event_with_a_bad_number_starts_no_run():
     schedule = Schedule(event="t", params={"n": "{{ event | int }}"})
-    new, earlier = (
-        decide_start(schedule, (Param("n", "int"),), "1,234", 0, is_guarded=is_guarded)
-        for is_guarded in (True, False)
-    )
-    assert "isn't a number" in new.reason
-    assert (earlier.params, len(earlier.warnings)) == ({"n": 0}, 1)
+    assert "isn't a number" in decide_start(schedule, (Param("n", "int"),), "1,234", 0).reason

@@ -57,13 +57,9 @@ def test_new_files_beside_an_input_move_to_the_tasks_folder_unless_they_travel(t
     assert returned_paths.UNPACKED == {}
 
 
-def test_another_task_gets_no_string_that_leads_to_an_input(top, monkeypatch):
+def test_another_task_gets_no_string_that_leads_to_an_input(top):
     result = [f"{top}/s/other", *write(top / "s/input.0/own", "given")]
     spec = SimpleNamespace(scratch=f"{top}/s", result_is_read=True)
-    monkeypatch.setenv("GRAMPUS_GUARDED", "false")
-    returned_paths.check_input_folders(result, spec, set(), "")
-    assert "the path of given as a string" in stream(top)[0]["warning"]
-    monkeypatch.delenv("GRAMPUS_GUARDED")
     with pytest.raises(TaskFailure, match="the path of given as a string"):
         returned_paths.check_input_folders(result, spec, set(), "")
 

@@ -20,7 +20,6 @@ import pyarrow as pa
 import pyarrow.csv
 import pytest
 
-from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.domain.values.columns import plan_split
 from grampus.domain.values.layout import MAPPED
@@ -38,7 +37,6 @@ from grampus.tasks.results.output import MalformedOutput, read_output
 from grampus.tasks.results.result_writer import write_result
 from grampus.tasks.spec import Spec
 from grampus.tasks.values import carried_files, pickler, room
-from grampus.tasks.values.pickler import refuse_lazy
 from grampus.tasks.values.preview import preview_of
 from grampus.tasks.values.reading import ResultReader
 from grampus.worker.staging.staged_attempts import RunningAttempt
@@ -147,16 +145,8 @@ def test_a_file_that_cannot_travel_is_named(store, monkeypatch, make):
     assert OUTPUT_NOT_KEPT in failure.value.names
 
 
-def test_a_lazy_frame_is_refused(store, monkeypatch, tmp_path):
+def test_a_lazy_frame_is_refused(store):
     result = {"rows": type("LazyFrame", (), {"__module__": "polars.lazyframe.frame"})()}
-    monkeypatch.setenv("GRAMPUS_METRICS", str(tmp_path / "metrics"))
-    with pytest.raises(TaskFailure, match=r"call \.collect"):
-        refuse_lazy(type(result["rows"]))
-    monkeypatch.setenv("GRAMPUS_GUARDED", "false")
-    refuse_lazy(type(result["rows"]))
-    assert "call .collect" in (tmp_path / "metrics").read_text()
-    monkeypatch.delenv("GRAMPUS_GUARDED")
-    monkeypatch.setenv(IMPORT_PATH, ".")
     with pytest.raises(TaskFailure, match=r"call \.collect"):
         store(result)
     with pytest.raises(TaskFailure, match=r"call \.collect"):

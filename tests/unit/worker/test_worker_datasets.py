@@ -443,7 +443,7 @@ async def test_querying_a_database_is_no_change(one, leaves_log, closes):
 
 
 @in_loop
-async def test_a_reader_is_told_which_changes_are_dropped(one):
+async def test_a_reader_fails_only_for_the_files_whose_content_it_has_changed(one):
     reader = await one.start((await one.write(a=b"1", b=b"1", c=b"1")).content, "reads")
     (data(reader) / "a").unlink()
     for name, text in (("b", "1"), ("c", "2")):
@@ -451,15 +451,15 @@ async def test_a_reader_is_told_which_changes_are_dropped(one):
         os.utime(data(reader) / name, (1, 1))
     read = await one.finish(reader)
     assert read.datasets == ()
-    assert read.warnings[0].startswith("its changes to data/a, data/c aren't in the")
+    assert read.error.startswith("its changes to data/c would be lost")
 
 
 @pytest.mark.parametrize("scratch", [(), ("data/a",), ("data",)])
 @in_loop
-async def test_a_guarded_reader_fails_if_it_changes_more_than_scratch(one, scratch):
+async def test_a_reader_fails_if_it_changes_more_than_scratch(one, scratch):
     reader = await one.start((await one.write(a=b"1", b=b"1")).content, "reads")
     record = reader.folder_record
-    reader.folder_record = msgspec.structs.replace(record, is_guarded=True, scratch=scratch)
+    reader.folder_record = msgspec.structs.replace(record, scratch=scratch)
     (data(reader) / "a").write_text("2")
     (data(reader) / "b").rename(data(reader) / "new")
     read = await one.finish(reader)
@@ -514,9 +514,9 @@ async def test_only_readers_that_start_together_share_a_check(
 
 
 @in_loop
-async def test_a_reader_is_warned_of_a_change_that_keeps_size_and_time(one):
+async def test_a_reader_fails_for_a_change_that_keeps_size_and_time(one):
     reader = await one.start((await one.write(cursor=b"1")).content, "reads")
     before = (file := data(reader) / "cursor").stat()
     file.write_bytes(b"2")
     os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns))
-    assert "changes to data/cursor aren't in the" in (await one.finish(reader)).warnings[0]
+    assert "changes to data/cursor would be lost" in (await one.finish(reader)).error

@@ -41,9 +41,14 @@ class Attempt:
         (self.folder / "model.pt").write_text("weights")
         self.staged = StagedAttempt(1, None, "r/t.1", False, folder=str(self.folder))
         self.free, self.waiting, self.uploaded, self.uploads = 500, [], [], []
-        self.tracking = Mock()
+        self.tracking, self.unlisted = Mock(), []
+        self.tracking.keep_files.side_effect = self.pack_unlisted
         self.tracking.held_folder.return_value = str(self.held)
         self.tracking.scratch_folder.return_value = str(top / "scratch")
+
+    def pack_unlisted(self, stem, masks, blobs, is_cut, source, unlisted, has_failed):
+        self.unlisted = [each.name for each in unlisted]
+        return "blob", 70, Packed([each.path for each in unlisted], [])
 
     def packs(self, *outcomes):
         self.staged.keeps_files = True
@@ -89,24 +94,22 @@ def gists(texts):
     return [" ".join(text.split()[:4]) for text in texts]
 
 
-DELETED, LEFT = "its folder was deleted", "left model.pt on its"
+LEFT = "left model.pt on its"
 
 
 @pytest.mark.parametrize(
     ("end", "free", "has_secrets", "warnings"),
     [
-        ({}, 500, False, [DELETED]),
         ({"exit": 1}, 500, False, []),
         ({"cause": "timeout"}, 500, False, []),
         ({"broken": True}, 500, False, []),
-        ({"holds_leftovers": True}, 101, False, [LEFT]),
-        ({"holds_leftovers": True}, 100, False, [DELETED]),
-        ({"holds_leftovers": True}, 500, True, [DELETED]),
-        ({"holds_leftovers": True, "exit": 1}, 500, False, [LEFT]),
+        ({"holds_leftovers": True, "exit": 1}, 101, False, [LEFT]),
+        ({"holds_leftovers": True, "exit": 1}, 100, False, []),
+        ({"holds_leftovers": True, "exit": 1}, 500, True, []),
         ({"holds_leftovers": True, "exit": NOT_YET_EXIT}, 500, False, []),
     ],
 )
-def test_the_unlisted_files_of_an_earlier_version(attempt, end, free, has_secrets, warnings):
+def test_only_a_trial_holds_the_files_of_a_failure(attempt, end, free, has_secrets, warnings):
     attempt.free, attempt.staged.has_secrets = free, has_secrets
     assert gists(attempt.end(**end).warnings) == warnings
     assert (attempt.held / "model.pt").exists() == (warnings == [LEFT])
@@ -124,13 +127,13 @@ def test_the_unlisted_files_of_an_earlier_version(attempt, end, free, has_secret
     ],
 )
 def test_the_unlisted_files_of_a_success_are_kept(attempt, end, free, is_packed, warnings):
-    attempt.free, attempt.tracking.keep_files.return_value = free, attempt.archive("blob")
-    read = attempt.end(is_guarded=True, **end)
+    attempt.free = free
+    read = attempt.end(**end)
     assert (read.files is not None, gists(read.warnings)) == (is_packed, warnings)
 
 
-@pytest.mark.parametrize(("exit", "warnings"), [(0, ["did not keep *.csv:", LEFT]), (1, [])])
-def test_a_pattern_without_a_match_holds_the_files_of_a_success(attempt, exit, warnings):
+@pytest.mark.parametrize(("exit", "warnings"), [(0, ["did not keep *.csv:"]), (1, [])])
+def test_a_pattern_without_a_match_is_a_warning_of_a_success(attempt, exit, warnings):
     attempt.leaves_out(UNMATCHED)
     assert gists(attempt.end(exit=exit).warnings) == warnings
 
@@ -183,7 +186,7 @@ def test_a_folder_that_cannot_be_moved_is_not_released(attempt):
 def test_a_folder_that_an_earlier_process_has_moved_is_found_again(attempt):
     attempt.held.parent.mkdir()
     attempt.folder.rename(attempt.held)
-    assert gists(attempt.end(holds_leftovers=True).warnings) == [LEFT]
+    assert gists(attempt.end(holds_leftovers=True, exit=1).warnings) == [LEFT]
 
 
 def test_an_archive_that_is_gone_before_its_upload_is_packed_again(attempt):
@@ -240,8 +243,8 @@ def test_files_that_the_result_carries_are_no_leftovers(attempt):
     for name in ("out/a", "outer"):
         Path(attempt.folder, name).touch()
     (attempt.top / "blob").write_bytes(encode_trailer(Description(carried=("out", "model.pt"))))
-    [warning] = attempt.end(Value("pickle", None, "blob", 1)).warnings
-    assert warning.startswith("its folder was deleted with outer. ")
+    attempt.end(Value("pickle", None, "blob", 1))
+    assert attempt.unlisted == ["outer"]
 
 
 @pytest.mark.parametrize(
@@ -303,8 +306,8 @@ def test_the_output_of_dbt_is_not_missed(attempt, project, target, other):
     names = ["logs/dbt.log", ".user.yml", "dbt_packages/utils/a.sql", other := other.format(target)]
     names += [f"{target}/{name}" for name in built.split()]
     write_files(attempt.folder / project, dict.fromkeys(filter(None, names), ""))
-    said = [text.partition(". ")[0] for text in attempt.end().warnings]
-    assert said == ([f"{DELETED} with {project}{other}"] if other else [])
+    assert attempt.end().warnings == ()
+    assert attempt.unlisted == ([project + other] if other else [])
 
 
 def test_files_in_a_model_or_dataset_are_no_leftovers(attempt, monkeypatch):
@@ -315,12 +318,12 @@ def test_files_in_a_model_or_dataset_are_no_leftovers(attempt, monkeypatch):
     reader = StreamReader()
     assert not list(reader.points((attempt.top / "stream").read_text().splitlines()))
     assert not reader.skipped_names
-    [warning] = attempt.end(stored=reader.stored_paths).warnings
-    assert warning.startswith("its folder was deleted with outer. ")
+    attempt.end(stored=reader.stored_paths)
+    assert attempt.unlisted == ["outer"]
     time.sleep(0.02)  # Longer than a tick of the file system's clock.
     write_files(attempt.folder, {"model.pt": "trained further", "out/b": ""})
-    [warning] = attempt.end(stored=reader.stored_paths).warnings
-    assert [name in warning for name in ("model.pt", "out/b", "out/a")] == [True, True, False]
+    attempt.end(stored=reader.stored_paths)
+    assert sorted(attempt.unlisted) == ["model.pt", "out/b", "outer"]
 
 
 @pytest.mark.parametrize(
@@ -338,8 +341,8 @@ def test_a_folder_is_named_once_unless_it_is_scratch(attempt, scratch, named):
     write_files(attempt.folder, dict.fromkeys(left, ""))
     write_files(attempt.top, {"code/grampus.yaml": f"project: p\nformat: 3\nscratch: {scratch}"})
     attempt.staged.source = str(attempt.top / "code")
-    warnings = attempt.end().warnings
-    assert [text.split(". ")[0] for text in warnings] == [f"{DELETED} with {named}"] * bool(named)
+    warnings = attempt.end(holds_leftovers=True, is_job=True).warnings
+    assert [text.split(" on its")[0] for text in warnings] == [f"left {named}"] * bool(named)
 
 
 def test_a_result_that_points_into_scratch_is_still_a_loss(attempt):

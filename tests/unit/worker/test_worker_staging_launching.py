@@ -151,12 +151,12 @@ def test_the_lists_of_preloaded_libraries_are_frozen():
 def for_run(tmp_path):
     """Returns what is preloaded for a run's process. Each call has a new bundle."""
 
-    def find(source, is_format_3=True, files=(), **options):
+    def find(source, files=(), **options):
         bundle = Path(tempfile.mkdtemp(dir=tmp_path))
         for name in ("m.py", *files):
             (bundle / name).write_text(source)
         made = plan(msgspec.json.encode(Task("t", Python("m:f"), reuse="run")))
-        return run_libraries(made, Process([], {}, "/", b"", **options), str(bundle), is_format_3)
+        return run_libraries(made, Process([], {}, "/", b"", **options), str(bundle))
 
     return find
 
@@ -164,7 +164,6 @@ def for_run(tmp_path):
 def test_what_is_preloaded_for_the_process_of_a_run(for_run):
     lazy = "import numpy\ndef f():\n import pandas"
     assert for_run(lazy).imports == ("numpy", "pandas")
-    assert for_run(lazy, is_format_3=False).imports == ("numpy",)
     late = for_run("import numpy\nprint()\nimport pandas")
     assert (late.imports, late.is_checked) == (("numpy",), True)
     assert for_run("GRAMPUS_WARM = False") is None

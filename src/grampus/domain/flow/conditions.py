@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Any, Literal
 
 import msgspec
@@ -15,7 +15,6 @@ from grampus.domain.flow.batches import MAX_BATCHED_ELEMENTS, split
 from grampus.domain.flow.elements import ITEM_INPUT, MAX_ELEMENTS, PARAM_INPUT
 from grampus.domain.flow.item_params import describe_items
 from grampus.domain.flow.outline import Opaque, OutlineReader
-from grampus.domain.run_warnings import within_limits
 from grampus.domain.scalars.database_values import TYPES, encode_marked, read_tags
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.templates.ended_task import EndedTask
@@ -59,12 +58,6 @@ class Scope(Struct, frozen=True):
     #: The blobs of those `outputs` to which the large elements of a list should refer.
     blobs: dict[str, Reference] = {}
     tick_covered: int | None = None
-    #: `Invocation.is_guarded`
-    is_guarded: bool = True
-
-    def reporter(self, warnings: list[str]) -> Callable[[str], None]:
-        """Returns the value for `WARN`."""
-        return refuse if self.is_guarded else warnings.append
 
     def values(self, reader: OutlineReader | None = None) -> dict[str, Any]:
         """Raises TemplateError if an outline is invalid."""
@@ -88,6 +81,7 @@ class Scope(Struct, frozen=True):
             "tasks": tasks,
             "tick": tick_scope(self.tick, self.tz, self.tick_start, self.tick_covered),
             "run": {"id": self.run, "workflow": self.workflow, "version": self.version},
+            WARN: refuse,
             STRICT: "parts" if self.strict else None,
         }
 
@@ -98,14 +92,12 @@ class Condition(Struct, frozen=True):
     #: `fail`: the condition cannot be computed, or its result is neither true nor false.
     outcome: Literal["go", "skip", "fail"]
     reason: str = ""
-    warnings: tuple[str, ...] = ()
 
 
 def evaluate_condition(when: str, scope: Scope) -> Condition:
     """Evaluates the expression `when`, and returns its result."""
-    warnings: list[str] = []
     try:
-        values = {**scope.values(), WARN: scope.reporter(warnings)}
+        values = scope.values()
         if scope.strict:
             values[STRICT] = "whole"
         with strict_types():
@@ -115,13 +107,10 @@ def evaluate_condition(when: str, scope: Scope) -> Condition:
     if not isinstance(holds, bool):
         text = f"when gives {_describe(holds)}, and has to give true or false{_advise(holds)}"
         return Condition("fail", storable_reason(text))
-    warned = within_limits(f"when: {each}" for each in warnings)
     if holds:
-        return Condition("go", warnings=warned)
+        return Condition("go")
     shown = _read_values(when, values)
-    return Condition(
-        "skip", storable_reason(f"when is false{f': {shown}' if shown else ''}"), warned
-    )
+    return Condition("skip", storable_reason(f"when is false{f': {shown}' if shown else ''}"))
 
 
 #: Maximum size in bytes of values that are read and compared without a separate process.
@@ -156,7 +145,7 @@ class ItemList(Struct, frozen=True):
 
     #: The elements; None if the list cannot be computed.
     items: list[Any] | None
-    #: Why there are no elements, or else a warning about them.
+    #: Why there are no elements.
     reason: str = ""
     #: True if `items` are the pickles of the elements, because some have types that JSON lacks.
     pickled: bool = False
@@ -171,15 +160,11 @@ def evaluate_list(
     of pickled outputs keep their types; otherwise they become JSON. With `outlined`, each
     pickled element gets its own outline. With `batch`, it returns the items of the batches."""
     reader = OutlineReader(restores=typed, outlines=outlined)
-    warnings = list[str]()
     try:
-        elements = evaluate(value, {**scope.values(reader), WARN: scope.reporter(warnings)})
-        found = _list_of(elements, scope, reader if typed else None, batch)
+        elements = evaluate(value, scope.values(reader))
+        return _list_of(elements, scope, reader if typed else None, batch)
     except (TemplateError, InvalidInput, ValueError) as error:
         return ItemList(None, storable_reason(f"map: {error}"))
-    if warnings and not found.reason:
-        return msgspec.structs.replace(found, reason=f"map: {warnings[0]}")
-    return found
 
 
 def _list_of(found: Any, scope: Scope, reader: OutlineReader | None, batch: int | None) -> ItemList:

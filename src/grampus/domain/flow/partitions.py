@@ -16,7 +16,6 @@ from grampus.domain.datasets.selectors import (
 )
 from grampus.domain.flow.conditions import Scope
 from grampus.domain.flow.outline import OutlineReader
-from grampus.domain.run_warnings import within_limits
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.templates.references import WARN
 from grampus.domain.templates.template import evaluate
@@ -32,21 +31,19 @@ class NamedPartitions(Struct, frozen=True):
     rows: list[msgspec.Raw] = []
     #: Why the task fails.
     error: str = ""
-    warnings: tuple[str, ...] = ()
 
 
 def name_partitions(task: Task, scope: Scope) -> NamedPartitions:
     """The list of a `map` has to be valid."""
-    warnings: list[str] = []
     try:
-        values = {**scope.values(OutlineReader()), WARN: scope.reporter(warnings)}
+        values = scope.values(OutlineReader())
         if task.map is None:
             rows = [_encode(render_selectors(task, values))]
         else:
             rows = _rows_of_map(task, values)
     except (InvalidInput, ValueError) as error:
         return NamedPartitions(error=storable_reason(str(error)))
-    return NamedPartitions(rows, warnings=within_limits(f"partitions: {x}" for x in warnings[:1]))
+    return NamedPartitions(rows)
 
 
 def _rows_of_map(task: Task, values: dict[str, object]) -> list[msgspec.Raw]:

@@ -11,9 +11,8 @@ import msgspec
 from grampus.domain.flow.conditions import Condition, Scope
 from grampus.domain.params import resolve_params
 from grampus.domain.run import INLINE_LIMIT
-from grampus.domain.run_warnings import within_limits
 from grampus.domain.scalars.stored_reason import storable_reason
-from grampus.domain.templates.references import WARN, TemplateError
+from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import render
 from grampus.domain.workflow import Approve
 from grampus.errors import InvalidInput, Problem
@@ -27,17 +26,14 @@ _CUT = "… (the rest is left out)"
 
 def render_question(text: str, scope: Scope) -> Condition:
     """Returns `go` with the question as the reason, or `fail`."""
-    warnings: list[str] = []
     try:
-        found = render(
-            text, {**scope.values(), WARN: scope.reporter(warnings)}, quote=False
-        ).strip()
+        found = render(text, scope.values(), quote=False).strip()
     except (TemplateError, InvalidInput, ValueError) as error:
         return Condition("fail", storable_reason(f"approve.text: {error}"))
     if len(found) > MAX_QUESTION:
         found = found[:MAX_QUESTION] + _CUT
     question = found.encode("utf-8", "backslashreplace").decode() or "Approve?"
-    return Condition("go", question, within_limits(f"approve.text: {each}" for each in warnings))
+    return Condition("go", question)
 
 
 def resolve_fields(approve: Approve, given: Mapping[str, Any]) -> dict[str, Any]:

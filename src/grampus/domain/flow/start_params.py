@@ -22,7 +22,7 @@ from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.schedules.schedule_params import convert_value
 from grampus.domain.schedules.window import Window
-from grampus.domain.templates.references import ITEM, WARN, TemplateError
+from grampus.domain.templates.references import ITEM, TemplateError
 from grampus.domain.templates.template import evaluate, is_simple, texts_in
 from grampus.domain.templates.value_text import json_of
 from grampus.domain.workflow import Param, Schema
@@ -54,7 +54,7 @@ class StartParams(Struct, frozen=True):
 
     #: All params of the run; None if they cannot be computed.
     params: dict[str, Any] | None
-    #: Why there are none, or else a warning about them.
+    #: Why there are none.
     reason: str = ""
     #: The arguments that have changed on their way through JSON.
     changed: tuple[str, ...] = ()
@@ -65,9 +65,8 @@ def evaluate_start(
 ) -> StartParams:
     """Returns the params of the run. `given` has JSON values with templates. `item` contains the
     element of the list for which the run starts, or nothing."""
-    warnings = list[str]()
     try:
-        values = {**scope.values(OutlineReader(names_classes=True)), WARN: scope.reporter(warnings)}
+        values = scope.values(OutlineReader(names_classes=True))
         for name in values["tasks"].keys() & scope.tagged:  # Params are plain JSON.
             values["tasks"][name]["output"] = without_types(values["tasks"][name]["output"])
         if item:
@@ -75,7 +74,7 @@ def evaluate_start(
         found, changed = resolve_given(given, values, started, _large_params_of(scope))
     except (InvalidInput, TemplateError, ValueError) as error:
         return StartParams(None, storable_reason(f"{started.name}: {error}"))
-    return StartParams(found, warnings[0] if warnings else "", changed)
+    return StartParams(found, changed=changed)
 
 
 def _large_params_of(scope: Scope) -> set[str]:

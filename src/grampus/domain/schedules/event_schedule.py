@@ -15,7 +15,6 @@ from typing import Any, Literal
 
 from msgspec import Struct
 
-from grampus.domain.run_warnings import within_limits
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.schedules.event_request import EventRequest
 from grampus.domain.schedules.missing_fields import explain_error
@@ -44,7 +43,6 @@ class EventStart(Struct, frozen=True):
     #: All params of the run; None if no run starts.
     params: dict[str, Any] | None = None
     reason: str = ""
-    warnings: tuple[str, ...] = ()
     #: The value of `overlap_by`; "" if there is none, or if it cannot be computed.
     group: str = ""
 
@@ -93,14 +91,12 @@ def decide_start(
     event: Any,
     at: int,
     request: EventRequest | None = None,
-    is_guarded: bool = True,
 ) -> EventStart:
     """Returns the effect of an event that was published at the wall time `at` (ms), with the params
     of the run."""
     scope = {"event": event, "tick": tick_scope(at, schedule.tz)}
     scope |= (request or EventRequest()).scope()
-    warnings: list[str] = []
-    scope[WARN] = refuse if is_guarded else warnings.append
+    scope[WARN] = refuse
     if schedule.strict:
         scope[STRICT] = "parts"
     # An event that fails still holds back its group, and one that is filtered out needs none.
@@ -110,9 +106,7 @@ def decide_start(
             return EventStart("skipped", reason="`where` is false")
         if why_no_group:
             raise ValueError(f"overlap_by: {why_no_group}")
-        values = start_params(schedule, params, scope)
-        texts = within_limits(f"schedule: {warning}" for warning in warnings)
-        return EventStart("run", values, "", texts, group)
+        return EventStart("run", start_params(schedule, params, scope), group=group)
     except (InvalidInput, ValueError) as error:
         return EventStart("failed", reason=storable_reason(str(error)), group=group)
 

@@ -14,7 +14,7 @@ from grampus.domain.params import parse_text, resolve_params
 from grampus.domain.scalars.suggestions import did_you_mean, list_names
 from grampus.domain.schedules.event_request import REQUEST_ROOTS
 from grampus.domain.schedules.missing_fields import explain_error
-from grampus.domain.templates.references import WARN, TemplateError, refuse, to_text
+from grampus.domain.templates.references import TemplateError, to_text
 from grampus.domain.templates.template import evaluate, is_template, texts_in
 from grampus.domain.workflow import Param, Schedule
 from grampus.errors import Problem
@@ -80,17 +80,10 @@ def start_params(
         if name in values:
             continue
         try:
-            values[name] = convert_value(declared[name], evaluate(template, _naming(name, scope)))
+            values[name] = convert_value(declared[name], evaluate(template, scope))
         except (TemplateError, ValueError) as error:
             raise ValueError(f"params.{name}: {explain_error(error, template, scope)}") from None
     return resolve_params(params, values, scope["tick"], of_event="event" in scope)
-
-
-def _naming(name: str, scope: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Returns a scope whose warnings name the param."""
-    if (warn := scope.get(WARN)) is None or warn is refuse:
-        return scope
-    return {**scope, WARN: lambda text: warn(f"params.{name}: {text}")}
 
 
 def convert_value(param: Param, value: Any) -> Any:

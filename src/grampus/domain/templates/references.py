@@ -38,8 +38,7 @@ EVENT_ADVICE = (
 #: Key of a scope whose templates have strict conditions (`expressions.strict_conditions`). Its
 #: value says whether the `whole` template is a condition, or only `parts` of it can be.
 STRICT = "strict conditions"
-#: The key of a scope's function for reporting bad values. That is `refuse`, except in a version
-#: from before the upgrade, where it adds a warning to the run.
+#: The key of a scope's function for reporting bad values. In a run, that is `refuse`.
 WARN = "add warning"
 Strictness = Literal["whole", "parts"]
 #: Maximum length of a rendered text, in characters.

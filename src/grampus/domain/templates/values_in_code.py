@@ -3,7 +3,7 @@
 Quoting protects a value only from the task's own shell. In `bash -c 'echo {{ params.name }}'`, a
 second shell reads it without those quotes. Such a value may pass if it is plain data where it
 stands, and is refused if it has the syntax of code. In between, it would be split or read as a
-name. That is refused too, but only warned about in a version that was published before the upgrade.
+name. That is refused too.
 """
 
 from __future__ import annotations

@@ -25,7 +25,7 @@ MAX_CHARTS = 200
 SYSTEM = "system/"
 #: A line with text in this field is a warning for the run.
 WARNING_FIELD = "warning"
-#: A line with text in this field says that data is lost, which fails a guarded attempt at its end.
+#: A line with text in this field says that data is lost, which fails the attempt at its end.
 LOSS_FIELD = "lost_data"
 #: A line with this field has the state of a generator from which the task has drawn, and the loss
 #: if another task of the run has done the same.

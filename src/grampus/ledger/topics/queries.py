@@ -8,7 +8,6 @@ from typing import Any
 from msgspec import Struct
 
 from grampus.domain.schedules.event_schedule import HOOK_TOPICS
-from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.workflow import Param, Schedule
 from grampus.errors import Compacted
 from grampus.ledger.runs.apply.workflows.kept_ticks import find_event
@@ -46,8 +45,6 @@ class WaitingEvent(Struct, frozen=True):
     data: bytes
     #: An `EventRequest` as JSON, or empty.
     request: bytes = b""
-    #: `Invocation.is_guarded`
-    is_guarded: bool = True
 
 
 def _select_hooks(queries: RunQueries) -> str:
@@ -103,12 +100,8 @@ def next_events(queries: RunQueries, schedule: str, limit: int) -> list[WaitingE
             " topic_event t ON t.revision = e.event WHERE e.schedule = ? ORDER BY e.event LIMIT ?",
             (schedule, limit),
         )
-        is_guarded = queries.is_guarded(workflow_of(schedule), view.version)
         known = schedule, view.version, view.schedule, view.params
-        return [
-            WaitingEvent(*known, event, at, data, request, is_guarded)
-            for event, at, data, request in rows
-        ]
+        return [WaitingEvent(*known, event, at, data, request) for event, at, data, request in rows]
 
 
 class KeptRange(Struct, frozen=True):

@@ -50,12 +50,9 @@ class EventQuestion(Struct, frozen=True, tag="event"):
     #: Wall time in ms at which the event was received.
     at: int
     request: EventRequest | None = None
-    is_guarded: bool = True
 
     def answer(self) -> EventStart:
-        return decide_start(
-            self.schedule, self.params, self.event, self.at, self.request, self.is_guarded
-        )
+        return decide_start(self.schedule, self.params, self.event, self.at, self.request)
 
 
 class ConditionQuestion(Struct, frozen=True, tag="condition"):

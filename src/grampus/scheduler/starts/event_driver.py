@@ -21,7 +21,6 @@ from grampus.domain.schedules.event_schedule import EventStart
 from grampus.errors import GrampusError
 from grampus.ids import run_id_of_key
 from grampus.ledger.proposer import Proposer
-from grampus.ledger.run_warnings.commands import WarnRun
 from grampus.ledger.runs.events import EventsReady, SchedulePlanned, WorkflowApplied
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.topics.commands import FireEvent, FireInGroup
@@ -47,7 +46,7 @@ RETRY_S = 1.0
 #: After this many seconds without an event, the process that evaluates them ends.
 IDLE_S = 60.0
 _WAKING = (TopicEventPublished, EventsReady, SchedulePlanned, WorkflowApplied)
-_Command = FireEvent | FireInGroup | WarnRun
+_Command = FireEvent | FireInGroup
 
 
 class EventDriver:
@@ -112,7 +111,7 @@ class EventDriver:
         commands, end = list[_Command](), self._clock.ticks() + TURN_MS
         try:
             for event in events:
-                commands += await self._commands(epoch, event)
+                commands.append(await self._command(epoch, event))
                 if self._clock.ticks() >= end:
                     break
         except (EvaluationFailed, GrampusError, OSError) as error:
@@ -142,14 +141,13 @@ class EventDriver:
         except ExpressionFailed:
             return ""
 
-    async def _commands(self, epoch: int, event: WaitingEvent) -> list[_Command]:
+    async def _command(self, epoch: int, event: WaitingEvent) -> _Command:
         question = EventQuestion(
             event.schedule,
             event.params,
             msgspec.Raw(unpack_event(event.data)),
             event.received,
             msgspec.json.decode(event.request or b"{}", type=EventRequest),
-            event.is_guarded,
         )
         try:
             start = await self._evaluator.ask(question, EventStart)
@@ -159,15 +157,12 @@ class EventDriver:
         params = None if start.params is None else await self._encode(start.params)
         if params is not None and len(params) > PARAMS_LIMIT:
             reason = f"the params are too large: {len(params)} bytes, of {PARAMS_LIMIT} at most"
-            params, start = None, replace(start, outcome="failed", reason=reason, warnings=())
+            params, start = None, replace(start, outcome="failed", reason=reason)
         fire = FireEvent(
             self._clock.now(), epoch, event.name, event.version, event.event,
             run_id_of_key(f"event:{event.name}:{event.event}"), params, start.outcome, start.reason,
         )  # fmt: skip
-        command = FireInGroup(fire.at, start.group, fire) if start.group else fire
-        if not start.warnings:
-            return [command]
-        return [command, WarnRun(fire.at, fire.run, None, start.warnings)]
+        return FireInGroup(fire.at, start.group, fire) if start.group else fire
 
 
 async def _in_one_piece(data: bytes) -> AsyncIterator[bytes]:

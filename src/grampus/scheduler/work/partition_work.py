@@ -69,7 +69,7 @@ async def store_partitions(
     if found.outcome == "wait":
         decision = WaitDecision(*key, "later", found.reason)
         raise MustWait(DecideWaits(clock.now(), epoch, (decision,)))
-    return Condition(found.outcome, storable_reason(found.reason), named.warnings)
+    return Condition(found.outcome, storable_reason(found.reason))
 
 
 def _judge_reads(queries: RunQueries, work: OpenWork, rows: list[msgspec.Raw], now: int) -> Lack:

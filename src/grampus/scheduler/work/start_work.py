@@ -74,39 +74,32 @@ def _with_params_of_call(work: OpenWork) -> OpenWork:
 
 
 async def decide_start(evaluator: Evaluator, work: OpenWork, scope: Scope) -> Decision:
-    """Returns the decision about a prepared task whose condition holds. The reason of a start is a
-    warning. Raises EvaluationFailed and ExpressionFailed."""
+    """Returns the decision about a prepared task whose condition holds. Raises
+    EvaluationFailed and ExpressionFailed."""
     key, action = (work.run, work.index, work.opened), work.task.action
     assert isinstance(action, StartWorkflow)
     if work.has_sub_run:
         return Decision(*key, "go")
     if work.bound is None:
         return await _start_newest(evaluator, work, action, scope)
-    warnings = []
     if work.is_replaced and not work.bound.passed:
         newest = await _start_newest(evaluator, work, action, scope)
-        if newest.start is not None and not newest.reason:
+        if newest.start is not None:
             return newest
     if work.is_replaced:
         text = (
             f"the newest version of {action.name} was published on its own and can't take these"
             f" arguments, so only v{work.bound.version} could run. {_together(work, action)}"
         )
-        if work.is_guarded:
-            return Decision(*key, "fail", text)
-        warnings.append(text)
+        return Decision(*key, "fail", text)
     found = await _evaluate(evaluator, work, action, scope, work.bound)
     if found.params is None:
         return Decision(*key, "fail", found.reason)
-    if found.reason:
-        warnings.append(found.reason)
     if found.changed:
         advice = "Correct the param's annotation, or pass a whole result"
-        warnings.append(f"{_describe_changes(action, found)}. {advice}")
-        if work.is_guarded:
-            return Decision(*key, "fail", DIFFERS + warnings[-1])
+        return Decision(*key, "fail", f"{DIFFERS}{_describe_changes(action, found)}. {advice}")
     params = msgspec.json.encode({**found.params, PASSED: work.bound.passed})
-    return Decision(*key, "go", ". ".join(warnings), start=NewRun(work.bound.version, params))
+    return Decision(*key, "go", start=NewRun(work.bound.version, params))
 
 
 async def _start_newest(
@@ -119,13 +112,11 @@ async def _start_newest(
     found = await _evaluate(evaluator, work, action, scope, work.started)
     if found.params is None:
         return Decision(*key, "fail", found.reason + advice_on_json(work))
-    warning = found.reason
     if action.call and found.changed:
-        warning = f"{_describe_changes(action, found)}. {_together(work, action)}"
-        if work.is_guarded:
-            return Decision(*key, "fail", DIFFERS + warning)
+        text = f"{_describe_changes(action, found)}. {_together(work, action)}"
+        return Decision(*key, "fail", DIFFERS + text)
     start = NewRun(work.started.version, msgspec.json.encode(found.params))
-    return Decision(*key, "go", warning, start=start)
+    return Decision(*key, "go", start=start)
 
 
 async def _evaluate(

@@ -36,7 +36,6 @@ from grampus.domain.values.references import Reference
 from grampus.domain.workflow import Approve, Python, StartWorkflow
 from grampus.errors import GrampusError
 from grampus.ledger.proposer import Proposer
-from grampus.ledger.run_warnings.commands import WarnRun
 from grampus.ledger.runs.commands import Command, Refusal
 from grampus.ledger.runs.events import TaskWork
 from grampus.ledger.runs.flow_commands import MAX_DECISIONS, DecideTasks, Decision
@@ -306,7 +305,6 @@ class WorkDriver:
                 if condition is None:
                     question = ConditionQuestion(task.when, scope)
                     condition = await self._evaluator.ask(question, Condition)
-                await self._warn(work, condition)
                 if condition.outcome != "go":
                     return Decision(*key, condition.outcome, condition.reason)
             if starts is not None and not has_list:
@@ -320,7 +318,6 @@ class WorkDriver:
                     asked = await self._evaluator.ask(
                         TextQuestion(task.action.text, scope), Condition
                     )
-                await self._warn(work, asked)
                 return Decision(*key, asked.outcome, asked.reason)
             if not has_list and partition_templates(task):
                 scope = scope or await self._scope(work, max_bytes)
@@ -350,11 +347,6 @@ class WorkDriver:
             why = "a value is nested too deeply" if is_deep else error
             return Decision(*key, "fail", f"{where}: {why}{advice_on_json(work)}")
 
-    async def _warn(self, work: OpenWork, result: Condition) -> None:
-        if result.warnings:
-            command = WarnRun(self._clock.now(), work.run, work.index, result.warnings)
-            await self._proposer.propose(command)
-
     async def _decide_list(self, epoch: int, work: OpenWork, scope: Scope) -> Decision:
         """Stores the elements of a `map`. Raises ItemTooLarge before it stores any."""
         key, task = (work.run, work.index, work.opened), work.task
@@ -375,7 +367,7 @@ class WorkDriver:
             named = await self._name_partitions(epoch, work, structs.replace(scope, blobs={}))
             if named.outcome != "go":
                 return Decision(*key, named.outcome, named.reason)
-        return Decision(*key, "go", found.reason, len(found.items))
+        return Decision(*key, "go", "", len(found.items))
 
     async def _name_partitions(self, epoch: int, work: OpenWork, scope: Scope) -> Condition:
         from grampus.scheduler.work.partition_work import refuse_reads, store_partitions
@@ -384,11 +376,9 @@ class WorkDriver:
             reads = await self._reads.query_with_retries(add_writers, work.dated_reads)
             if reason := await refuse_reads(self._evaluator, reads, self._read_refusals):
                 return Condition("fail", reason)
-        named = await store_partitions(
+        return await store_partitions(
             self._evaluator, self._proposer, self._reads, self._clock, epoch, work, scope
         )
-        await self._warn(work, named)
-        return named
 
     async def _scope(self, work: OpenWork, limit: int) -> Scope:
         """Returns the values that the expressions of a task can use. Raises InputFailed if the
@@ -406,7 +396,7 @@ class WorkDriver:
         return Scope(
             work.run, work.workflow, work.version, msgspec.Raw(work.params), work.tick, work.tz,
             work.states, outputs | tagged, work.tick_start, work.task.strict, outlined,
-            tuple(tagged), tick_covered=work.tick_covered, is_guarded=work.is_guarded,
+            tuple(tagged), tick_covered=work.tick_covered,
         )  # fmt: skip
 
     async def _outputs_of(self, work: OpenWork, limit: int) -> dict[str, msgspec.Raw]:

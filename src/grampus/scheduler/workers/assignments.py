@@ -155,7 +155,6 @@ class RunContext(NamedTuple):
     #: A bound call has started it.
     is_called: bool
     covered: int | None
-    is_guarded: bool
 
 
 @cache
@@ -337,9 +336,7 @@ class AssignmentBuilder:
                 states={run.graph.tasks[up].name: state for up, state in states.items()},
                 seen=seen,
                 is_last_step=is_last_step,
-                is_format_3=workflow.data_rules == 3,
-                is_guarded=run.is_guarded,
-                has_mlflow=run.is_guarded and _has_mlflow(),
+                has_mlflow=_has_mlflow(),
                 outlined=self._is_outlined(run, task),
                 files=files,
                 member_files=member_files,
@@ -537,7 +534,6 @@ class AssignmentBuilder:
                 self._is_trial(workflow, version),
                 passed_names(self._queries, run) is not None,
                 read_covered(self._queries, run, graph, window),
-                self._queries.is_guarded(workflow, version),
             )
             if len(self._runs) > _MAX_CACHED:
                 self._runs.popitem(last=False)

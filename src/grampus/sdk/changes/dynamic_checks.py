@@ -38,11 +38,9 @@ class DynamicChecks:
         root: Path,
         by_caller: bytes,
         warn: Callable[[str], object],
-        is_guarded: bool = True,
     ) -> None:
-        """`root` has the workflow's files. `by_caller` are the later uses of its params. A version
-        that isn't guarded only gets warnings."""
-        self._function, self._is_guarded = function, is_guarded
+        """`root` has the workflow's files. `by_caller` are the later uses of its params."""
+        self._function = function
         self._state = SharedState(function, root, self.refuse, is_dynamic=True)
         self._by_caller, self._warn_once = decode_uses(by_caller), OncePerTopic(warn)
         self._stop: Callable[[str], object] | None = None
@@ -50,11 +48,8 @@ class DynamicChecks:
         self._calls = Counter[object]()
         self._seconds_left = _SECONDS
 
-    def warn(self, text: str) -> None:
-        self._warn_once(text, text)
-
     def refuse(self, text: str, topic: object = None) -> None:
-        if self._is_guarded and self._stop is not None:
+        if self._stop is not None:
             self._stop(DIFFERS + text)
         self._warn_once(text, topic or text)
 

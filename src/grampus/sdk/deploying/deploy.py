@@ -93,7 +93,7 @@ def deploy(
         "ancestors": list_ancestors(project.root, checkout.commit, source.commit),
         "whole": bool(file.workflows),
     }  # fmt: skip
-    if source.is_guarded and not prune:
+    if not prune:
         options["skipped"] = _find_skipped(project, loaded, dags, gone)
     files = [as_text(project.name_of(each.source)) for each in loaded]
     stored = {each.bundle for each in source.members}

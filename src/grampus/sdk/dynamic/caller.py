@@ -60,15 +60,11 @@ def _in_batches(items: Iterable[Any], size: int) -> Iterator[Batch]:
 
 class Caller:
     def __init__(
-        self,
-        driver: Driver,
-        names: Mapping[str, str],
-        checks: DynamicChecks | None = None,
-        data_rules: int = 0,
+        self, driver: Driver, names: Mapping[str, str], checks: DynamicChecks | None = None
     ) -> None:
         """`names` maps the keys of the targets to the names of their tasks."""
         self._driver, self._names = driver, names
-        self._checks, self._data_rules = checks, data_rules
+        self._checks = checks
         self._history = driver.replay.history
         self._large = LargeResults(self._history.folders.received)
         self._submitted = count()
@@ -226,9 +222,7 @@ class Caller:
             from grampus.sdk.dynamic.templates import templates_in
 
             if text := next(templates_in(target, given), None):
-                # A stored workflow without the rules of data has always got the braces.
-                report = self.refuse if self._data_rules else self._checks.warn
-                report(
+                self.refuse(
                     f"template({text[:100]!r}) keeps its braces as an argument in a dynamic"
                     " workflow. To fill it in, make it the default of one of the workflow's params,"
                     " and pass that param"

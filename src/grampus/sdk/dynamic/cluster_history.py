@@ -42,7 +42,6 @@ from grampus.sdk.dynamic.replay import ADVICE, Diverged, Halt
 from grampus.tasks.dynamic.arguments import OwnFolders
 from grampus.tasks.dynamic.effects import EFFECTS
 from grampus.tasks.dynamic.resuming import RESUMING
-from grampus.tasks.guard import is_guarded
 from grampus.tasks.reports.run_warnings import warn
 from grampus.tasks.results.output import report_failure
 from grampus.tasks.spec import Input, Spec, load_inputs
@@ -70,17 +69,10 @@ def drive(function: Callable[..., Any], spec: Spec) -> Any:
     KNOWN_PATHS.set(KnownPaths() if spec.task.action.args.get(SUSPENDS) else None)
     passed = load_inputs(replace(spec, scratch=os.path.join(spec.scratch, "arguments")))
     params = spec.params | {name.removesuffix(PARAM_INPUT): x for name, x in passed.items()}
-    checks = DynamicChecks(function, Path(spec.bundle or "/"), spec.later_uses, warn, is_guarded())
+    checks = DynamicChecks(function, Path(spec.bundle or "/"), spec.later_uses, warn)
     EFFECTS.on_dataset = checks.refuse
-    return execute(
-        function,
-        params,
-        spec.task.action.args["tasks"],
-        ClusterHistory(spec),
-        warn,
-        checks,
-        spec.task.action.args.get("data_rules", 0),
-    )
+    names = spec.task.action.args["tasks"]
+    return execute(function, params, names, ClusterHistory(spec), warn, checks)
 
 
 class ClusterHistory:

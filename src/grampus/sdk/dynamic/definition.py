@@ -16,6 +16,7 @@ from grampus.domain.workflow import RESULT_CALL, Action, Python, StartWorkflow
 from grampus.sdk.dynamic.params import ARGUMENT
 from grampus.sdk.dynamic.targets import find_reachable, key_of
 from grampus.sdk.inner_tasks import NOT_AT_TOP
+from grampus.sdk.previous_release import DRIVER_ARGS
 from grampus.sdk.tracing.param_types import param_classes, untyped_params
 from grampus.sdk.tracing.target import HasTarget, Target
 from grampus.sdk.tracing.task_names import call_of
@@ -68,7 +69,7 @@ def declare_dynamic(trace: Trace, flow: Any, listed: Sequence[object], group: st
     added = {}
     if any(each._target.workflow for each in reachable.values()):
         added[key_of(ARGUMENT)] = _claim(trace, "argument", function, explicit=False)
-    action = Python(call_of(function), {"tasks": names | added, SUSPENDS: True, "data_rules": 3})
+    action = Python(call_of(function), {"tasks": names | added, SUSPENDS: True, **DRIVER_ARGS})
     trace.add_task(driver, action, {**_DRIVER, "group": group}, function)
     for key, name in names.items():
         _add_called(trace, name, reachable[key])

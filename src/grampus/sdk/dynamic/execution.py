@@ -28,12 +28,11 @@ def execute(
     history: History,
     warn: Callable[[str], object],
     checks: DynamicChecks | None = None,
-    data_rules: int = 0,
 ) -> Any:
     """Returns what the function returns, or raises what it raises, or Halt. `names` are those of
     `Caller`. A trial that succeeds is replayed, and `warn` is told if that goes wrong."""
     replay = Replay(history)
-    result = _run(function, params, names, replay, checks, data_rules)
+    result = _run(function, params, names, replay, checks)
     if replay.kept is not None:
         logging_level = logging.root.manager.disable
         logging.disable()
@@ -59,10 +58,9 @@ def _run(
     names: Mapping[str, str],
     replay: Replay,
     checks: DynamicChecks | None = None,
-    data_rules: int = 0,
 ) -> Any:
     driver = Driver(replay)
-    caller = Caller(driver, names, checks, data_rules)
+    caller = Caller(driver, names, checks)
     try:
         arguments = to_arguments(function, copy.deepcopy(params))
         with (

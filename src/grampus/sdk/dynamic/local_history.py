@@ -52,15 +52,7 @@ def drive_here(
     assert isinstance(action, Python)
     try:
         with _outside_event_loop():
-            return execute(
-                function,
-                params,
-                action.args["tasks"],
-                history,
-                warnings.warn,
-                checks,
-                workflow.data_rules,
-            )
+            return execute(function, params, action.args["tasks"], history, warnings.warn, checks)
     except Halt as halt:
         raise UsageError(str(halt)) from None
 

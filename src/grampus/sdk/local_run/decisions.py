@@ -74,7 +74,7 @@ class LocalDecisions:
         except TaskFailure as error:
             return Condition("fail", f"when: {error}")
 
-    def list_items(self, task: Task, warn: Callable[[str], None]) -> list[Any]:
+    def list_items(self, task: Task) -> list[Any]:
         """Returns the elements for which a task runs. Raises TaskFailure."""
         parts = LocalParts()
         typed = runs_on_worker(task) or (
@@ -83,8 +83,6 @@ class LocalDecisions:
         found = evaluate_list(task.map, self._scope(task, task.map, parts), typed, batch=task.batch)
         if found.items is None:
             raise TaskFailure(f"{task.name}: {found.reason}")
-        if found.reason:
-            warn(found.reason)
         items = [parts.load(item) for item in found.items] if found.pickled else found.items
         return items if task.batch is None else [item for _, some in items for item in some]
 

@@ -8,9 +8,9 @@ from typing import Any
 
 from grampus.domain.model import Manifest, ModelFormat
 from grampus.sdk.models.formats.model_packages import find_other_release
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.model import Model
 from grampus.tasks.models.tensors import Array, as_input, with_keys_as_outputs
-from grampus.tasks.reports.run_warnings import refuse
 from grampus.tasks.wrong_input import WrongInput
 
 
@@ -20,7 +20,7 @@ def refuse_other_releases(manifest: Manifest) -> None:
         return
     if other := find_other_release(manifest.requires):
         pin, here = other
-        refuse(
+        raise TaskFailure(
             f"it was made with {pin}, but this Python has {here}, so it may answer differently."
             f" Install {pin}, or add that to your task's `requires`. Services and `model score`"
             " install it for you. To load the model anyway, pass check_packages=False"

@@ -96,12 +96,10 @@ def prepare(
     library: LibraryOptions | None = None,
     base_model: Path | None = None,
     made_by: TaskCode | None = None,
-    is_guarded: bool = True,
 ) -> PreparedModel:
     """Returns the model at `source`. The parameters are those of `Models.add`. `folder` is where
     modules and `include` are searched; default is the working directory. For a model that was
-    `made_by` a task, they come from that task instead. Unless it `is_guarded`, a model whose code
-    or packages are unknown only gets a warning.
+    `made_by` a task, they come from that task instead.
 
     Raises InvalidInput with place and reason, and UsageError."""
     folder = folder or Path.cwd()
@@ -132,9 +130,7 @@ def prepare(
         found = replace(found, gaps=replace(found.gaps, packages=""))
     extra = list(made_by.included_files() if made_by else included_files(include, folder))
     if gap := _describe_gap(found, extra, made_by):
-        if is_guarded:
-            raise InvalidInput([Problem(gap)])
-        found = replace(found, notes=(*found.notes, f"warning: {gap}"))
+        raise InvalidInput([Problem(gap)])
     if found.format is not ModelFormat.ONNX:  # It is only data, which the worker's runtime opens.
         found = replace(found, requires=with_python(found.requires, _made_with(made_by)))
     if is_media_file(example):

@@ -139,7 +139,6 @@ class Models:
         """
         from grampus.sdk.models.formats.adapter_base import check_base, read_name
         from grampus.sdk.models.prepare import LibraryOptions, prepare
-        from grampus.tasks.guard import is_guarded
 
         _check_names(name, alias)
         with (
@@ -165,7 +164,6 @@ class Models:
                 library=library,
                 base_model=None if base_model is None else Path(base_model),
                 made_by=None if kept is None else kept.code,
-                is_guarded=is_guarded(),
             )
             if base_model is not None:
                 adapter = Path(str(source)) if found is None else found.path

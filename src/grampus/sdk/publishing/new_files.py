@@ -40,7 +40,6 @@ class Source(Struct):
     number: int
     commit: str
     members: list[Member]
-    is_guarded: bool = False
 
 
 class Deployed(Protocol):

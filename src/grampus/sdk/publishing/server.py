@@ -15,7 +15,7 @@ from grampus import ids
 from grampus.domain.definition.version import OLDEST_DEFINITIONS
 from grampus.domain.required_version import describe_new_features, required_apply_version
 from grampus.domain.workflow import Workflow
-from grampus.errors import Forbidden, GrampusError, NotFound, Problem, VersionMismatch
+from grampus.errors import GrampusError, NotFound, Problem, VersionMismatch
 from grampus.http_client.transport import Transport, encode_json, time_to_check
 from grampus.sdk.answers import Applied, WorkflowInfo
 from grampus.sdk.http.documents import API, Documents
@@ -59,7 +59,6 @@ class Server:
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
         self.api = Documents(transport)
-        self._is_guarded: bool | None = None
 
     def has_bundle(self, hash: str) -> bool:
         path = f"{API}/bundles/{hash}"
@@ -106,15 +105,11 @@ class Server:
             raise with_outcome(refusal(problems, VersionMismatch), NOTHING) from None
 
     def project_file(self, loaded: Loaded) -> dict[str, Any]:
-        """Returns the fields that say where it is declared, if the cluster knows them."""
+        """Returns the fields that say where it is declared, if that is in a project."""
         if (project := loaded.project or _project_around(loaded)) is None:
             return {}
-        if self._is_guarded is None:
-            self._is_guarded = True
-            with suppress(Forbidden):  # A token may be limited to publishing.
-                self._is_guarded = self.source(project.name).is_guarded
         file = as_text(relative_name(loaded.source, project.root))
-        return {"project": project.name, "file": file} if self._is_guarded else {}
+        return {"project": project.name, "file": file}
 
     def apply_all(self, loaded: Sequence[Loaded], *, dry_run: bool) -> list[Applied]:
         """Publishes all definitions or none."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
-from typing import Any
+from typing import Any, NoReturn
 
 from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.domain.values.later_use import DIFFERS, ENTRIES, LaterUse, decode_uses, is_global
@@ -35,21 +35,17 @@ class Checks:
         later_uses: bytes,
         warn: Callable[[str], object],
         is_cached: bool = False,
-        is_guarded: bool = True,
         has_worker: bool = False,
     ) -> None:
-        """A version that isn't guarded only gets warnings. `local()` has no worker, and its tasks
-        share one generator."""
+        """`local()` has no worker, and its tasks share one generator."""
         self._reports_draws = has_worker and not is_cached
-        self._is_cached, self._is_guarded = is_cached, is_guarded
+        self._is_cached = is_cached
         self._failure: TaskFailure | None = None
         self._later_uses, self._warn_once = later_uses, OncePerTopic(warn)
 
-    def _refuse(self, text: str, topic: object = "paths") -> None:
-        if self._is_guarded:
-            self._failure = TaskFailure(DIFFERS + text, (OUTPUT_NOT_KEPT,))
-            raise self._failure
-        self._warn_once(text, topic)
+    def _refuse(self, text: str) -> NoReturn:
+        self._failure = TaskFailure(DIFFERS + text, (OUTPUT_NOT_KEPT,))
+        raise self._failure
 
     @contextmanager
     def command(self, scope: Mapping[str, Any]) -> Iterator[None]:
@@ -59,7 +55,7 @@ class Checks:
         watched = watch_files(self._later_uses, scope)
         yield
         for text in describe_changes(watched):
-            self._refuse(text, "command")
+            self._refuse(text)
 
     def joins(self, function: object = None) -> AbstractContextManager[None]:
         """Checks how a block, which may call `function`, joins paths."""
@@ -103,14 +99,14 @@ class Checks:
             self._raise_failure()
             for each in watched:
                 if each.use.is_certain and (text := each.describe_change(None)):
-                    if self._is_guarded and (raised := raised_by_user(error)):
+                    if raised := raised_by_user(error):
                         raise _after_change(text, raised) from error
                     self._warn_once(text, each.use.path[:1])
             raise
         self._raise_failure()
         for each in watched:
             if text := each.describe_change(result):
-                self._refuse(text, each.use.path if is_global(each.use) else each.use.path[:1])
+                self._refuse(text)
         if any(each.describe_change(None) for each in everything):
             hint("changed", "argument")
         return result

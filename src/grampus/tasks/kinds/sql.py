@@ -8,7 +8,7 @@ can prevent.)
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
@@ -23,7 +23,7 @@ from grampus.domain.templates.template import evaluate, render
 from grampus.domain.workflow import MAX_SQL_ROWS, Sql
 from grampus.errors import InvalidInput
 from grampus.system.text_files import decode_text
-from grampus.tasks.failure import TaskFailure, fail, one_line
+from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.reports.run_warnings import warn
 from grampus.tasks.sql.binary_columns import check_binary_columns
 from grampus.tasks.sql.binding import Bound
@@ -49,7 +49,6 @@ def run(
     bundle: str | None,
     own_process: bool = False,
     kept: Iterable[str] = (),
-    refuse: Callable[[str], None] = fail,
 ) -> Output:
     """Returns the rows of the last statement, or its `out_params`.
 
@@ -64,7 +63,7 @@ def run(
             raise TaskFailure(template.message)
         warn(template.message)
     params = evaluate(action.params, scope)
-    script = Script(statements, params, dialect, action.file, action.transaction, refuse)
+    script = Script(statements, params, dialect, action.file, action.transaction)
     _report_unused(statements, params)
     guard = cancelled_by_term if own_process else lambda *_: nullcontext()
     file_check = (
@@ -75,9 +74,9 @@ def run(
     try:
         with file_check, engine.begin() as connection, guard(engine, connection):
             log = ScriptLog(connection)
-            rows = script.run(connection, partial(_execute, action, scope, log, refuse), log)
+            rows = script.run(connection, partial(_execute, action, scope, log), log)
             for inserted in script.inserted():
-                check_binary_columns(connection, *inserted, refuse)
+                check_binary_columns(connection, *inserted)
     except exc.SQLAlchemyError as error:
         text = one_line(cause_of(error))
         if "unable to open database file" in text:  # SQLite does not name the file.
@@ -95,7 +94,6 @@ def _execute(
     action: Sql,
     scope: Mapping[str, Any],
     log: ScriptLog,
-    refuse: Callable[[str], None],
     connection: sqlalchemy.Connection,
     clause: Bound,
     is_last: bool,
@@ -119,7 +117,7 @@ def _execute(
             count = -1  # SQLite counts only the rows that are fetched.
         further = count_further_results(result.cursor, dialect)
         if further and limit is None and not out_params:
-            refuse(
+            raise TaskFailure(
                 f"the statement has {further + 1} results, but a task can return only one. To"
                 " return the first, set `max_rows`. If you need none, set it to 0"
             )

@@ -24,7 +24,7 @@ from grampus.tasks.notebook.param_names import (
     may_keep_params,
 )
 from grampus.tasks.notebook.param_values import like_default, read_defaults
-from grampus.tasks.reports.run_warnings import refuse, warn
+from grampus.tasks.reports.run_warnings import warn
 
 
 def add_parameters(notebook: Any, language: str, params: Mapping[str, Any]) -> None:
@@ -57,8 +57,8 @@ def _code(cells: list[Any]) -> list[str]:
 
 
 def _check_effect(tagged: list[int], note: NoteParams, params: Mapping[str, Any]) -> None:
-    for text in find_misspelled(note, params):
-        refuse(text)
+    if text := next(iter(find_misspelled(note, params)), ""):
+        raise TaskFailure(text)
     for name in note.without_effect(params):
         warn(f"no cell uses the param `{name}`")
     undeclared = params.keys() - {*note.names, *read_defaults(note.defaults)}
@@ -67,8 +67,8 @@ def _check_effect(tagged: list[int], note: NoteParams, params: Mapping[str, Any]
         assigned = set(read_defaults(source))
         if not may_keep_params(source):
             assigned.update(assigned_names(source))
-        for name in sorted(undeclared & assigned):
-            refuse(
+        if name := min(undeclared & assigned, default=""):
+            raise TaskFailure(
                 f"cell {index + 1} assigns `{name}`, which would replace the param. Set its default"
                 f" only in a cell with the tag `{DEFAULTS}`"
             )

@@ -15,20 +15,10 @@ from contextlib import contextmanager, suppress
 
 from grampus.domain.tracking.metric_lines import LOSS_FIELD, WARNING_FIELD, WITHDRAWN_FIELD
 from grampus.system.portable import BINARY
-from grampus.tasks.failure import TaskFailure
-from grampus.tasks.guard import is_guarded
 
 _APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT | BINARY
 #: Set while a suspended workflow function repeats what it has already warned about.
 is_muted = False
-
-
-def refuse(text: str, names: tuple[str, ...] = ()) -> None:
-    """Fails the attempt, because it would give a wrong result or lose data. A version that was
-    published before the upgrade goes on with a warning. `names` are those of `TaskFailure`."""
-    if is_guarded():
-        raise TaskFailure(text, names)
-    warn(text)
 
 
 def warn(text: str, stream: str | None = None) -> None:

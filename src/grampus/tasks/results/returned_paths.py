@@ -18,7 +18,7 @@ from pathlib import Path, PurePath
 from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.domain.tracking.metric_lines import RETURNED_FIELD
 from grampus.domain.training.unlisted_files import BESIDE_INPUTS
-from grampus.tasks.reports.run_warnings import refuse
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.secret_values import held
 from grampus.tasks.spec import Spec
 from grampus.tasks.values.carried_files import UNPACKED, original_name
@@ -69,7 +69,7 @@ def check_input_folders(result: object, spec: Spec, carried: set[str], folder: s
             f"it returned the path of {_name(dangling)} as a string, but other tasks can't see its"
             " copy of that input. Return a Path, which brings its content"
         )
-        refuse(text, (OUTPUT_NOT_KEPT,))
+        raise TaskFailure(text, (OUTPUT_NOT_KEPT,))
 
 
 def record_received_files() -> None:

@@ -29,17 +29,14 @@ class InputColumns(NamedTuple):
     shape: tuple[int, ...]
 
 
-def match_columns(
-    model: Model, found: Sequence[str], chosen: Sequence[str], is_guarded: bool = False
-) -> list[InputColumns]:
+def match_columns(model: Model, found: Sequence[str], chosen: Sequence[str]) -> list[InputColumns]:
     """Returns the inputs of the model, with their columns in a table that has the columns `found`.
 
     `chosen`: the columns that the user has named. They become the first array with two dimensions,
-    and are all that a model without signature gets. If the task `is_guarded`, not even a model
-    that isn't strict gets its columns in the order of the table. Raises TaskFailure."""
+    and are all that a model without signature gets. Raises TaskFailure."""
     signature = model.signature
     if isinstance(model, TableModel) and model.takes_columns:
-        if (model.strict or is_guarded) and model.is_positional and not chosen and len(found) > 1:
+        if model.is_positional and not chosen and len(found) > 1:
             raise TaskFailure(_unnamed(Tensor("X", "", (-1, -1)), found))
         return _match_table(model, found, chosen)
     if signature is None:

@@ -53,15 +53,14 @@ def find_files(
     target: str,
     note: Callable[[str], object] = lambda _: None,
     takes_files: Callable[[], bool] = lambda: False,
-    refuse: Callable[[str], object] = lambda _: None,
 ) -> list[DataFile]:
     """Returns the files that match, sorted by path. A folder stands for all tables in it.
 
     The results have the paths of the files, without the folders that all patterns share. `target`
     is the folder of the results: files in it are not scored. Raises TaskFailure if a pattern
-    matches nothing, if all files are in `target`, or if one is not a table. `note` gets a message
-    if files are left out that may contain rows, and `refuse` if one surely does, or if a folder has
-    nothing but the results of other runs.
+    matches nothing or only the results of other runs, if all files are in `target`, if one is not a
+    table, or if a file with rows would be left out. `note` gets a message about files that are left
+    out and may contain rows.
 
     If there is no table and the model `takes_files`, it returns the other files."""
     target = os.path.abspath(target)
@@ -96,7 +95,7 @@ def find_files(
             if inputs and may_mean_them:
                 note(f"left out the results of earlier scoring that {pattern} matches. {advice}")
             elif not (inputs or may_mean_them):
-                refuse(f"{pattern} has only results of earlier scoring. {advice}")
+                raise TaskFailure(f"{pattern} has only results of earlier scoring. {advice}")
         found.update(dict.fromkeys(inputs or matches))
     others = [path for path in sorted(found) if not path.startswith(target + os.sep)]
     if not others:
@@ -113,7 +112,7 @@ def find_files(
         )
     if left_out := {path for path in left_out - set(found) if not path.startswith(target + os.sep)}:
         if unread := _unread_tables(left_out, found):
-            refuse(
+            raise TaskFailure(
                 f"{unread[0]} has rows in a format that can't be scored: convert it to Parquet or"
                 " CSV, or leave it out with a pattern such as 'flights/*.csv'"
             )

@@ -17,7 +17,6 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from grampus.domain.column_types import Kind
-from grampus.tasks.guard import is_guarded
 from grampus.tasks.models.model import Model
 from grampus.tasks.models.table_model import (
     BOOLEANS,
@@ -34,7 +33,6 @@ from grampus.tasks.scoring.faults import RowFault
 from grampus.tasks.scoring.file_cells import as_files
 from grampus.tasks.scoring.file_rows import FileRows
 from grampus.tasks.scoring.mixed_columns import MixedColumn, find_misread, read_mixed
-from grampus.tasks.scoring.notices import notice
 from grampus.tasks.scoring.prediction import try_rows
 from grampus.tasks.scoring.rows import Rows
 from grampus.tasks.scoring.values import as_input, is_free_text
@@ -64,8 +62,6 @@ class InputReader:
         self._model = model
         #: Whether the model takes any text in a column, for the columns that were tried.
         self._takes_text: dict[str, bool] = {}
-        #: The columns about which the log has a warning.
-        self._warned: set[str] = set()
 
     def read(self, batch: Any, inputs: Sequence[InputColumns], rows: Rows) -> dict[str, Array]:
         """Returns the inputs by name for a batch of `rows`. Raises RowFault."""
@@ -122,7 +118,7 @@ class InputReader:
                 is_unknown = column is None or (
                     column.kind is Kind.UNKNOWN and not column.categories
                 )
-                if is_unknown and name not in self._warned and not is_free_text(values):
+                if is_unknown and not is_free_text(values):
                     if (found := read_mixed(arrays[name])) is not None:
                         mixed[name] = found
         titles = {each.name: names[each.columns[0]] for each in inputs}
@@ -132,14 +128,8 @@ class InputReader:
                 f"has {mixed[name].cell[:80]!r}, so the model would get texts instead of numbers,"
                 f" and the predictions differ. Correct such cells, or {DECLARE_TYPES}"
             )
-            self._refuse(name, titles[name], text, is_guarded())
+            raise RowFault(None, titles[name], text)
         return arrays
-
-    def _refuse(self, name: str, title: str, text: str, is_fault: bool) -> None:
-        if is_fault:
-            raise RowFault(None, title, text)
-        self._warned.add(name)
-        notice(f"column {title} {text}", "warning: ")
 
     def _choose(
         self, arrays: dict[str, Array], others: Mapping[str, _Other], titles: Mapping[str, str]
@@ -157,16 +147,13 @@ class InputReader:
         doubts = [
             name
             for name, other in others.items()
-            if name not in some
-            and name not in self._warned
-            and (not other.is_plain or self._may_be_text(chosen, name))
+            if name not in some and (not other.is_plain or self._may_be_text(chosen, name))
         ]
         expected = try_rows(self._model, chosen) if doubts else None
         for name in doubts if expected is not None else ():
             found = try_rows(self._model, {**chosen, name: others[name].read()})
             if found is not None and expected is not None and not same_outputs(found, expected):
-                is_fault = self._model.strict or is_guarded()
-                self._refuse(name, titles[name], _ambiguous(chosen[name]), is_fault)
+                raise RowFault(None, titles[name], _ambiguous(chosen[name]))
         return chosen
 
     def _may_be_text(self, arrays: Mapping[str, Array], name: str) -> bool:

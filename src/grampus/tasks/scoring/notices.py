@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
 from contextlib import suppress
 
 from grampus.tasks.reports.run_warnings import append_warning
-
-#: What happens instead of a wrong result: `fail`, or `notice` if the workflow isn't guarded.
-Refuse = Callable[[str], None]
 
 
 def notice(text: str, label: str = "") -> None:

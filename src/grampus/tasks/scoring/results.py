@@ -19,8 +19,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from grampus.tasks.failure import TaskFailure, fail
-from grampus.tasks.scoring.notices import Refuse
+from grampus.tasks.failure import TaskFailure
 
 FOLDER = ".grampus"
 #: Claims and unfinished files of a run are deleted after this many seconds without a change.
@@ -64,11 +63,11 @@ _RECORDS = msgspec.json.Decoder(Record)
 class Results:
     """The folder of the results, as one task uses it."""
 
-    def __init__(self, folder: str, run: str, task: str, now: int, refuse: Refuse = fail) -> None:
+    def __init__(self, folder: str, run: str, task: str, now: int) -> None:
         """`run`, `task`: the run and the task that write results. `now`: wall time in ms. Raises
         TaskFailure if the folder cannot be written to."""
         self.folder = os.path.abspath(folder)
-        self._run, self._task, self._refuse = run, task, refuse
+        self._run, self._task = run, task
         self._records = os.path.join(self.folder, FOLDER, "done")
         self._own = os.path.join(self.folder, FOLDER, "runs", run)
         try:
@@ -176,7 +175,9 @@ class Results:
         except FileExistsError:
             other = self._read(result)
             if other and other.source != record.source and other != self._seen.get(result):
-                self._refuse(describe_clash(os.path.join(self.folder, result), other.source))
+                raise TaskFailure(
+                    describe_clash(os.path.join(self.folder, result), other.source)
+                ) from None
 
     def delete(self, result: str) -> None:
         for path in (os.path.join(self.folder, result), self._record(result)):

@@ -9,7 +9,6 @@ import pyarrow as pa
 
 from grampus.domain.workflow import Score
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.guard import is_guarded
 from grampus.tasks.models.model import Model
 from grampus.tasks.models.table_model import TableModel
 from grampus.tasks.models.tensors import Array
@@ -140,9 +139,7 @@ class Scorer:
             if isinstance(rows, FileRows):
                 inputs = [file_input(self._model)]
             else:
-                inputs = match_columns(
-                    self._model, rows.columns, self._action.columns, is_guarded()
-                )
+                inputs = match_columns(self._model, rows.columns, self._action.columns)
                 unused = self._model.misplaced_columns.intersection(rows.columns)
                 for name in sorted(unused) if not piece.number else ():
                     notice(f"{path}: the model doesn't read the column {name!r}", "warning: ")

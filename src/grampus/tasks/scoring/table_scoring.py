@@ -12,14 +12,13 @@ from typing import TypeVar
 from grampus.clock import SystemClock
 from grampus.domain.model import manifest_hash
 from grampus.domain.workflow import Score
-from grampus.tasks.failure import TaskFailure, fail
-from grampus.tasks.guard import is_guarded
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.gpus import idle_gpu_warning
 from grampus.tasks.models.opening import open_model
 from grampus.tasks.scoring.csv_format import divide_csv
 from grampus.tasks.scoring.earlier_results import presumed_records, review_results
 from grampus.tasks.scoring.files import DataFile, find_files, is_table
-from grampus.tasks.scoring.notices import Refuse, notice
+from grampus.tasks.scoring.notices import notice
 from grampus.tasks.scoring.parquet_table import (
     divide_parquet,
 )
@@ -58,11 +57,10 @@ def score_tables(
     `source` and `target` are those of `action` without templates. Returns the result of the task.
     `version` is a name such as `delay@3`. For `copies`, see `Sources`. Raises TaskFailure."""
     model = cache(lambda: open_model(Path(model_folder)))
-    refuse: Refuse = fail if is_guarded() else notice
-    files = find_files(source, target, notice, lambda: bool(model().upload_inputs), refuse)
+    files = find_files(source, target, notice, lambda: bool(model().upload_inputs))
     are_tables = is_table(files[0].path)
     partitions = find_partitions(files) if are_tables else {}
-    results = Results(target, run, task, SystemClock().now(), refuse)
+    results = Results(target, run, task, SystemClock().now())
     sources = Sources(source, copies or {})
     # Each task begins at another position, so that two tasks rarely try to claim the same piece.
     share = action.part / max(action.parts, 1)
@@ -75,9 +73,9 @@ def score_tables(
     records = presumed_records(results.folder, pieces[0], sources) | results.read_all()
     review = review_results(results.folder, records, pieces, sources)
     if review.refusal:
-        refuse(review.refusal)
+        raise TaskFailure(review.refusal)
     if not sources.is_copy(results.folder):  # A dataset keeps its earlier versions.
-        _check_foreign_files(results, pieces, refuse)
+        _check_foreign_files(results, pieces)
     for result in review.superseded:
         results.delete(result)
     manifest = manifest_hash(Path(model_folder, "manifest.json").read_bytes())
@@ -159,10 +157,10 @@ def _divide(file: DataFile, results: Results) -> list[Extent]:
         return [WHOLE]
 
 
-def _check_foreign_files(results: Results, pieces: Sequence[Piece], refuse: Refuse) -> None:
+def _check_foreign_files(results: Results, pieces: Sequence[Piece]) -> None:
     if foreign := [piece.result for piece in pieces if results.is_foreign(piece.result)]:
         more = f" (and {len(foreign) - 1:,} more like it)" if len(foreign) > 1 else ""
-        refuse(
+        raise TaskFailure(
             f"{Path(results.folder, foreign[0])}{more} isn't a result that Grampus has recorded,"
             " and this run would replace it. Score into another folder, or move or delete that"
             " file first"

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import sys
-from _thread import get_native_id
 from types import FrameType
 
 #: These list a folder only to find modules, or to observe an import or a cached function.
@@ -57,14 +56,6 @@ def importing_module(project: str) -> str:
                 return str(spec.name)
         frame = frame.f_back
     return ""
-
-
-def is_called_by(project: str) -> bool:
-    """Returns True if code in the folder `project`, or a thread, has led to this call."""
-    frame: FrameType | None = sys._getframe(1)
-    while frame is not None and not frame.f_code.co_filename.startswith(f"{project}/"):
-        frame = frame.f_back
-    return frame is not None or get_native_id() != os.getpid()
 
 
 def calling_module(frame: FrameType) -> str:

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import re
 import warnings
-from collections.abc import Callable
 from typing import Any
 
 import sqlalchemy
 
+from grampus.tasks.failure import fail
 from grampus.tasks.reports.run_warnings import warn
 
 #: Before Python 3.11.5, a possessive group matches wrongly unless it ends with `|(?!)`.
@@ -22,10 +22,7 @@ _BINARY = re.compile("BLOB|BINARY|BYTEA")
 
 
 def check_binary_columns(
-    connection: sqlalchemy.Connection,
-    sql: str,
-    rows: list[list[Any]],
-    refuse: Callable[[str], None],
+    connection: sqlalchemy.Connection, sql: str, rows: list[list[Any]]
 ) -> None:
     """`sql` is an INSERT up to its VALUES, and `rows` is what it has inserted."""
     if connection.dialect.name not in ("sqlite", "postgresql", "mysql", "mariadb"):
@@ -45,7 +42,7 @@ def check_binary_columns(
         if at in suspects and _BINARY.search(types.get(name.lower(), "")):
             # Without padding, it may as well be a word or a hash.
             is_padded = any(type(row[at]) is str and row[at].endswith("=") for row in rows)
-            report = refuse if is_padded else warn
+            report = fail if is_padded else warn
             report(
                 f"the binary column {table}.{name} gets base64 text instead of bytes. In the task"
                 " that returns the rows, use base64.b64decode(text), or text.encode() to store it"

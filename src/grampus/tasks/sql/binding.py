@@ -11,7 +11,7 @@ import base64
 import datetime
 import re
 import uuid
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Literal
 
@@ -26,7 +26,7 @@ from grampus.domain.scalars.database_values import (
     plain_rows,
 )
 from grampus.domain.templates.value_text import UnwritableError, is_missing, to_plain
-from grampus.tasks.failure import TaskFailure, fail
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.sql.json_columns import write_json
 from grampus.tasks.sql.reader import MYSQL, POSTGRESQL
 from grampus.tasks.sql.statements import Piece, Statement
@@ -65,12 +65,7 @@ class Bound(Struct, frozen=True):
         return connection.execute(self.statement, self.values)
 
 
-def bind(
-    statement: Statement,
-    params: Mapping[str, Any],
-    dialect: str,
-    refuse: Callable[[str], None] = fail,
-) -> Bound | None:
+def bind(statement: Statement, params: Mapping[str, Any], dialect: str) -> Bound | None:
     """Returns the statement with its values, or None for an INSERT without rows. Raises TaskFailure
     when a param is missing, or cannot be used where it is."""
     named = {piece.text for piece in statement.pieces if piece.kind == "param"}
@@ -79,7 +74,7 @@ def bind(
     if missing := sorted(named - params.keys()):
         names = ", ".join(f":{name}" for name in missing)
         raise TaskFailure(f"uses {names}, which `params` does not contain")
-    as_text = _base64_params(statement.pieces, params, refuse)
+    as_text = _base64_params(statement.pieces, params)
     inserted = None
     parts: list[str] = []
     values: dict[str, Any] = {}
@@ -118,9 +113,7 @@ def bind(
     return Bound(sqlalchemy.text("".join(parts).strip()), values, inserted)
 
 
-def _base64_params(
-    pieces: Sequence[Piece], params: Mapping[str, Any], refuse: Callable[[str], None]
-) -> set[int]:
+def _base64_params(pieces: Sequence[Piece], params: Mapping[str, Any]) -> set[int]:
     """Returns the indexes of the params whose bytes the statement decodes from base64 itself."""
     code = _code(pieces)
     calls = list(_decoded_spans(code))
@@ -135,8 +128,8 @@ def _base64_params(
     if all(_DIRECT.match(code, call.start, call.stop) for call in calls):
         return inside
     # It decodes a column or an expression, whose value may come from any param.
-    for name in sorted({pieces[index].text for index in starts.keys() - inside}):
-        refuse(
+    if name := min((pieces[index].text for index in starts.keys() - inside), default=""):
+        raise TaskFailure(
             f"decodes base64, so it isn't clear whether :{name} should be bytes or base64 text."
             " Bytes need no decoding: remove it, or move it to another statement"
         )

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 from sqlalchemy import Connection
 
-from grampus.tasks.failure import TaskFailure, class_names, fail, one_line
+from grampus.tasks.failure import TaskFailure, class_names, one_line
 from grampus.tasks.sql.binding import Bound, bind
 from grampus.tasks.sql.copy import check_command, send_rows
 from grampus.tasks.sql.script_log import ScriptLog
@@ -32,7 +32,6 @@ class Script:
         dialect: str,
         file: str | None = None,
         transaction: bool = True,
-        refuse: Callable[[str], None] = fail,
     ) -> None:
         """Binds the params to all statements, so that a mistake is found before the first one runs.
         `file` is for messages. Raises TaskFailure."""
@@ -44,7 +43,7 @@ class Script:
         for number, statement in enumerate(statements, 1):
             try:
                 check_command(statement, dialect)
-                self._bound.append(bind(statement, params, dialect, refuse))
+                self._bound.append(bind(statement, params, dialect))
             except TaskFailure as error:
                 raise TaskFailure(f"{self._location(number)} {error}") from None
         self._transaction = transaction

@@ -53,7 +53,7 @@ def run_sql(host: Host, action: Sql, scope: Scope) -> Any:
     from grampus.tasks.kinds import sql
 
     folder, kept = host.folder_of(action.file), host.spec.writes.values()
-    return sql.run(action, scope, folder, host.owns_process, kept, host.refuse)
+    return sql.run(action, scope, folder, host.owns_process, kept)
 
 
 def run_http(host: Host, action: Http, scope: Scope) -> Any:

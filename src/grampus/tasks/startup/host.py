@@ -19,7 +19,6 @@ from grampus.domain.workflow import Python, Score, Shell
 from grampus.tasks.cache.hints import WATCHED
 from grampus.tasks.changes.checks import Checks
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.guard import is_guarded
 from grampus.tasks.kinds import python
 from grampus.tasks.reports.run_warnings import warn
 from grampus.tasks.secret_values import SecretValues, held
@@ -49,17 +48,11 @@ class Host:
 
     def checks(self) -> Checks:
         is_cached = WATCHED in os.environ
-        return Checks(self.spec.later_uses, warn, is_cached, is_guarded(), has_worker=True)
+        return Checks(self.spec.later_uses, warn, is_cached, has_worker=True)
 
     def warn(self, text: str) -> None:
         """Adds a warning to the run."""
         warn(text)
-
-    def refuse(self, text: str) -> None:
-        """Like `run_warnings.refuse`, with this host's warnings."""
-        if is_guarded():
-            raise TaskFailure(text)
-        self.warn(text)
 
     def record_inputs(self, scope: Mapping[str, Any]) -> None:
         """Records what the templates become. Only the attempts of a cluster do."""
@@ -99,7 +92,7 @@ class Host:
             tick_covered=spec.tick_covered,
             states=spec.states,
         )
-        scope[WARN] = refuse if is_guarded() else self.warn
+        scope[WARN] = refuse
         if spec.task.strict:
             scope[STRICT] = "parts"
         return scope

@@ -10,10 +10,8 @@ from pathlib import Path, PosixPath, WindowsPath
 from types import FunctionType, SimpleNamespace
 from typing import Any
 
-from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.reports.run_warnings import refuse
 from grampus.tasks.values.carried_files import CarriedFiles, restore_path
 from grampus.tasks.values.ordered_sets import write_sets
 from grampus.tasks.values.value_pickler import ValuePickler
@@ -37,8 +35,7 @@ def library_of(kind: type) -> str:
 
 
 def refuse_lazy(kind: type) -> None:
-    """Raises TaskFailure for a query. Those of polars can be pickled, so a single file that was
-    published before the upgrade only gets a warning."""
+    """Raises TaskFailure for a query."""
     library = library_of(kind)
     if (method := _LAZY.get((library, kind.__name__))) is None:
         return
@@ -46,9 +43,7 @@ def refuse_lazy(kind: type) -> None:
         f"the result has a {library.lstrip('_')} {kind.__name__}, which is a query and not its"
         f" rows: call .{method} on it, and return that"
     )
-    if library != "polars" or IMPORT_PATH in os.environ:
-        raise TaskFailure(text, (OUTPUT_NOT_KEPT,))
-    refuse(text, (OUTPUT_NOT_KEPT,))
+    raise TaskFailure(text, (OUTPUT_NOT_KEPT,))
 
 
 def refuse_scan(value: Any, files: CarriedFiles) -> None:

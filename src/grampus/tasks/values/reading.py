@@ -58,9 +58,7 @@ class ResultReader:
     def _refuse_missing_paths(self) -> None:
         """Listing a missing folder with `glob` finds nothing, and raises no error."""
         if missing := next((path for path in self._temporary if not os.path.exists(path)), ""):
-            from grampus.tasks.reports.run_warnings import refuse
-
-            refuse(
+            raise TaskFailure(
                 f"got the path {missing}, which doesn't exist here. A Path brings its content only"
                 " if it is in the folder of the task that returns it, not in a temporary directory"
             )

@@ -88,7 +88,8 @@ class FolderRecord(Struct, frozen=True, array_like=True):
     datasets: tuple[str, ...] = ()
     #: As in `Invocation`.
     worker_paths: tuple[str, ...] = ()
-    is_guarded: bool = False
+    #: Keeps the positions of the next fields in the journals of 0.8.
+    unused: bool = True
     #: The task's own `scratch`, and whether it is a job of `grampus submit`.
     scratch: tuple[str, ...] = ()
     is_job: bool = False

@@ -101,7 +101,8 @@ class RunStep(Struct, frozen=True, array_like=True):
     why_new: str = ""
     #: Set by the warden: where the folder is while the step runs, unless it has a `path`.
     aside: str = ""
-    is_format_3: bool = False
+    #: Only wardens of 0.8 read it, and it has to be True for them.
+    unused: bool = True
 
 
 class CleanOutput(Struct, frozen=True, array_like=True):

@@ -23,7 +23,7 @@ from grampus.domain.run import EXPIRED_FILES, Value, describe_expired
 from grampus.domain.templates.references import FILES_INPUT
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.summary import summarize
-from grampus.domain.training.job_files import JOB_TASK, PARENT, max_kept
+from grampus.domain.training.job_files import PARENT, max_kept
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
 from grampus.domain.training.outcome import Summary
 from grampus.domain.training.unlisted_files import UNLISTED
@@ -116,9 +116,8 @@ class AttemptTracking:
                     indexes[source] = await asyncio.to_thread(_read_index, path_of(archive))
             if members:
                 clashes = await asyncio.to_thread(join_folders, root, indexes, invocation.run)
-                if clashes and invocation.is_guarded:
+                if clashes:
                     raise TaskFailure(f"it can't get the files of {task}: {clashes[0]}")
-                warnings += clashes
             path = msgspec.json.encode(str(root / task))
             inputs[task + FILES_INPUT] = Value("json", path, None, len(path))
         if hash := invocation.earlier_files:
@@ -131,22 +130,11 @@ class AttemptTracking:
             await _unpack(needed, fetch, path_of, root / "next.aside", root / _EARLIER)
         return replace(invocation, inputs=inputs, files={}, earlier_files=""), tuple(warnings)
 
-    def prepare(
-        self,
-        stem: str,
-        task: Task,
-        process: Process,
-        folder: str,
-        rank: int = 0,
-        *,
-        is_guarded: bool = True,
-    ) -> None:
+    def prepare(self, stem: str, task: Task, process: Process, folder: str, rank: int = 0) -> None:
         """Records which files to keep of a task. `folder` is the attempt's own. Raises OSError."""
         is_chosen = not is_within(process.cwd, folder)
         cwd = as_seen(self._view, process.cwd) if self._view and is_chosen else process.cwd
-        sources = [
-            Source(cwd, task.files, withholds_credentials=is_guarded or task.name == JOB_TASK)
-        ]
+        sources = [Source(cwd, task.files, withholds_credentials=True)]
         if task.mlflow:
             sources.append(mlflow_launch.artifact_source(folder))
         root = self.records_of(stem)

@@ -144,7 +144,7 @@ class FileKeeper:
         names = without_scratch(staged.source, folder.scratch, list(self._leftovers))
         self._leftovers = {name: self._leftovers[name] for name in names}
         has_finished = self._has_succeeded or self._is_deferred
-        if not (names and folder.is_guarded and has_finished):
+        if not (names and has_finished):
             return
         if folder.is_job and self._can_hold():
             return  # A job has options of its own for what it keeps.
@@ -212,7 +212,7 @@ class FileKeeper:
             scratch = self._tracking.scratch_folder(staged.stem)
             changes = list(map(self._mask, _changes_to_inputs(scratch)))
             changes += self._changes_to_sent_files(packed)
-            if changes and staged.invocation is not None and staged.invocation.is_guarded:
+            if changes:
                 loss = loss or DIFFERS + changes.pop()
             warnings += changes
         leftovers = [name for name, path in self._leftovers.items() if path not in kept]
@@ -222,10 +222,8 @@ class FileKeeper:
             loss += f". Its files are still on its worker, in {self._hold()}"
         elif self._unlisted:
             warnings += self._advise_home(list(packed.unlisted_paths))
-        elif leftovers:
-            # A pattern that matches nothing may be a misspelling of one of these.
-            is_wanted = has_succeeded and bool(left_out or dangling)
-            warnings += self._leave(leftovers, is_wanted or folder.holds_leftovers)
+        elif leftovers and folder.holds_leftovers:
+            warnings += self._leave(leftovers)
         if loss and has_succeeded:
             read = read.as_failure(loss, (OUTPUT_NOT_KEPT,))
         elif loss:
@@ -285,19 +283,14 @@ class FileKeeper:
         disk = shutil.disk_usage(self._folder.path)
         return not self._staged.has_secrets and disk.free > _FREE_SHARE * disk.total
 
-    def _leave(self, leftovers: list[str], is_wanted: bool) -> list[str]:
-        """Returns the warning for files that aren't kept. Holds them if `is_wanted`."""
+    def _leave(self, leftovers: list[str]) -> list[str]:
+        """Holds the files that aren't kept, if that is possible, and returns the warning."""
         missed = without_dbt_output(self._folder.path, leftovers)
-        if missed and is_wanted and self._can_hold():
-            return [
-                f"left {name_by_folder(missed, self._mask)} on its worker, in {self._hold()}. To"
-                " keep files with the run, list them in `files`, or pass --files to grampus submit"
-            ]
-        if not (missed and (self._has_succeeded or self._is_deferred)):
+        if not (missed and self._can_hold()):
             return []
         return [
-            f"its folder was deleted with {name_by_folder(missed, self._mask)}. To keep such files"
-            " with the run, publish the workflow again"
+            f"left {name_by_folder(missed, self._mask)} on its worker, in {self._hold()}. To keep"
+            " files with the run, list them in `files`, or pass --files to grampus submit"
         ]
 
     def _advise_home(self, paths: list[str]) -> list[str]:

@@ -235,7 +235,7 @@ class OutputReader:
             warnings = [staged.masks.mask_text(text) for text in warnings]
             losses = [staged.masks.mask_text(text) for text in losses]
         has_succeeded = ended.cause == "exit" and ended.exit == 0 and not read.broken
-        if losses and has_succeeded and record is not None and record.is_guarded:
+        if losses and has_succeeded:
             read = read.as_failure(losses.pop(0), (OUTPUT_NOT_KEPT,))
         warnings += losses
         read = replace(read, warnings=(*read.warnings, *warnings))
@@ -247,7 +247,7 @@ class OutputReader:
             committer = DatasetCommitter(
                 self._datasets, self._transfer, staged, upload, self._set_waiting
             )
-            if record is not None and record.is_guarded and not record.is_job:
+            if record is not None and not record.is_job:
                 unsaved = await committer.find_unsaved()
         if staged.keeps_files or staged.has_written or unsaved:
             keeper = FileKeeper(

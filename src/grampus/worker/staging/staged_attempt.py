@@ -89,7 +89,7 @@ class StagedAttempt(Struct):
     mlflow: MlflowRecord | None = None
     #: True if an earlier attempt has left it checkpoints.
     resumes: bool = False
-    #: What the worker knows it has lost. That fails it, if it is guarded.
+    #: What the worker knows it has lost. That fails it.
     losses: tuple[str, ...] = ()
     #: Whether it keeps files, and whether it has a folder for them or for those of other tasks.
     keeps_files: bool = False

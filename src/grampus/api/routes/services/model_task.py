@@ -28,7 +28,6 @@ from grampus.domain.workflow import Task
 from grampus.errors import NotFound, Refused
 from grampus.experiments.messages import MakingTask
 from grampus.ledger.packages.queries import list_resolutions
-from grampus.ledger.runs.earlier_versions import is_guarded
 from grampus.ledger.runs.queries.queries import RunQueries
 
 #: Limits for the kept files that are copied in case that the model needs them.
@@ -48,7 +47,6 @@ class _Recorded(NamedTuple):
     workflow: str
     resolutions: list[Resolution]
     kept: Archives | None
-    is_guarded: bool
 
 
 async def write_task(backend: Backend, task: ModelTask, folder: Path) -> None:
@@ -77,8 +75,7 @@ async def write_task(backend: Backend, task: ModelTask, folder: Path) -> None:
         with await backend.blobs.open_file(kept[name].archive) as archive:
             pieces = read_archive(backend.blobs, archive, kept[name].entry)
             await _write(folder / "kept" / name, pieces)
-    # Only a running task of an earlier version could start to fail because of a refusal.
-    making = MakingTask(setup, [*kept], found.is_guarded or caller.run != origin.run)
+    making = MakingTask(setup, [*kept])
     await asyncio.to_thread((folder / "task.json").write_bytes, msgspec.json.encode(making))
 
 
@@ -94,7 +91,7 @@ def _read_recorded(queries: RunQueries, origin: ModelOrigin) -> _Recorded | None
         if not resolution.model
     ]
     kept = find_archives(queries, origin.run, origin.task, origin.attempt)
-    return _Recorded(workflow, resolutions, kept, is_guarded(queries.database, workflow, version))
+    return _Recorded(workflow, resolutions, kept)
 
 
 async def _list_kept(backend: Backend, archives: Archives) -> dict[str, KeptFile]:

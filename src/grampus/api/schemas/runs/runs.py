@@ -138,7 +138,7 @@ class TrialRequest(LikeOptions):
         default=None,
         max_length=64,
         description="The project from whose folder a job is submitted, so that it can write that"
-        " project's datasets. Send it only if the source `is_guarded`.",
+        " project's datasets.",
     )
 
 

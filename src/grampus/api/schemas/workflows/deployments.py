@@ -68,7 +68,7 @@ class DeploymentOptions(Request):
         [],
         max_length=MAX_DEFINITIONS,
         description="Members that aren't among the items, but aren't gone either, so their"
-        " schedules keep running. Send it only if the source `is_guarded`.",
+        " schedules keep running.",
     )
 
 

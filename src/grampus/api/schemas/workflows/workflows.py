@@ -28,7 +28,7 @@ class ProjectFileRequest(Request):
         default=None,
         pattern=SOURCE_NAME,
         description="The project that declares it. What a project has deployed can only be replaced"
-        " from the same project and `file`. Send both only if the source `is_guarded`.",
+        " from the same project and `file`.",
     )
     file: str = Field(default="", max_length=1024, description="Its path in that project.")
 

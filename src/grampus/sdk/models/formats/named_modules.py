@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import sys
 from collections.abc import Collection
 from pathlib import Path
 
@@ -13,7 +12,6 @@ from grampus.sdk.loading.packages import find_module
 from grampus.sdk.models.formats.mlflow_folder import MLMODEL
 from grampus.sdk.models.formats.pickle_file import PickleFacts, read_pickle_facts
 from grampus.sdk.models.formats.skops_file import SKOPS, read_skops_facts
-from grampus.tasks.guard import is_guarded
 from grampus.tasks.models.pickle_bytes import read_blocks
 
 #: An import before protocol 4, which PyTorch still uses.
@@ -94,14 +92,9 @@ def refuse_unstored_modules(folder: Path) -> None:
         return
     borrowed = {name: found[0] for name in modules if (found := find_module(name, ()))}
     if "__main__" in modules:
-        text = f"the model needs code {FROM_SCRIPT}"
-    elif borrowed and not has_own_code(folder):
-        text = describe_unstored(min(borrowed), str(borrowed[min(borrowed)]))
-    else:
-        return
-    if is_guarded():
-        raise Refused(text)
-    print(f"warning: {text}", file=sys.stderr)
+        raise Refused(f"the model needs code {FROM_SCRIPT}")
+    if borrowed and not has_own_code(folder):
+        raise Refused(describe_unstored(min(borrowed), str(borrowed[min(borrowed)])))
 
 
 def _file_modules(path: Path) -> set[str]:

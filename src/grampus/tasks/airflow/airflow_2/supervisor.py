@@ -27,7 +27,7 @@ from grampus.tasks.airflow.engine.assets import Assets
 from grampus.tasks.airflow.engine.attempt import Attempt
 from grampus.tasks.airflow.other_runs import Runs
 from grampus.tasks.failure import TaskFailure, one_line
-from grampus.tasks.reports.run_warnings import refuse, warn
+from grampus.tasks.reports.run_warnings import warn
 
 _ITEMS = {"variable": "key", "connection": "conn_id"}
 #: Airflow reads these in passing, and they are as empty as they would be there.
@@ -135,9 +135,8 @@ class Supervisor:
         text = f"it used Airflow's table {table}, which is always empty in Grampus"
         if table in _RECORDS and not statement.sql.lstrip().upper().startswith("DELETE"):
             cure = "Query `dag_run` and `task_instance`, or remove a task that only cleans up"
-            refuse(f"{text}. {cure}")
-        else:
-            self._warn_once(text)
+            raise TaskFailure(f"{text}. {cure}")
+        self._warn_once(text)
 
     def _within(self, subquery: Need, outer: Need) -> Need:
         """For `include_prior_dates`, Airflow looks a run up by its id alone. It means a run of the

@@ -19,7 +19,6 @@ from multiprocessing import AuthenticationError
 from multiprocessing.connection import Connection, Listener
 from typing import Any
 
-from grampus.tasks.guard import is_guarded
 from grampus.tasks.models.isolation.draws import Borrower, Loan
 from grampus.tasks.models.isolation.generators import States
 from grampus.tasks.models.isolation.messages import (
@@ -98,10 +97,7 @@ class _ProjectFinder:
             return None
         found = PathFinder.find_spec(name, [x for x in places if x not in project])
         if found is None and callers.origin and threading.get_ident() not in self.reading:
-            text = describe_unstored(name, callers.origin)
-            if is_guarded():
-                raise ImportError(text, name=name)
-            print(f"warning: {text}", file=sys.stderr)
+            raise ImportError(describe_unstored(name, callers.origin), name=name)
         return found
 
 

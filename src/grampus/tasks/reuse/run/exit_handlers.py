@@ -22,11 +22,7 @@ from typing import Any
 from grampus.tasks.failure import one_line
 from grampus.tasks.reuse.run.messages import HandlersRan, Problem, describe_late_write
 from grampus.tasks.secret_values import held
-from grampus.tasks.shared_state.origin import (
-    importing_library,
-    is_called_by,
-    is_within,
-)
+from grampus.tasks.shared_state.origin import importing_library, is_within
 from grampus.tasks.tracebacks.user_traceback import user_traceback
 
 #: In characters. The worker may add a few words, and must stay within `process_use.MAX_TEXT`.
@@ -65,8 +61,6 @@ class ExitHandlers:
         self._has_earlier_steps = self._is_late = self._is_watching = False
         #: True from the call of a step's function until the next step begins.
         self.is_in_function = False
-        #: Whether a library's handler may wait even if a step's function has imported the library.
-        self.allows_late_imports = False
         self._is_terminating = False
         os.register_at_fork(after_in_child=self._forget_signal)
         register: Callable[..., Any] = atexit.register
@@ -77,7 +71,7 @@ class ExitHandlers:
             if not callable(function):
                 return register(function)
             is_weakref = getattr(function, "__self__", None) is _finalize
-            library = "weakref" if is_weakref else self._find_library()
+            library = "weakref" if is_weakref else importing_library(self.folder)
             if not (library or args or kwargs or self.is_in_function):
                 library = _library_of(function, sys._getframe(1), self.folder)
             handler = _Handler(self, function, library)
@@ -88,7 +82,7 @@ class ExitHandlers:
         @wraps(initialize)
         def initialize_finalizer(finalizer: object, /, *args: Any, **kwargs: Any) -> None:
             initialize(finalizer, *args, **kwargs)
-            if library := self._find_library():
+            if library := importing_library(self.folder):
                 self._of_libraries[finalizer] = library
 
         atexit.register, _finalize.__init__ = register_handler, initialize_finalizer
@@ -96,15 +90,6 @@ class ExitHandlers:
     def connect(self, folder: str, send: Callable[[Problem | HandlersRan], object]) -> None:
         """Takes the folder of the steps, and the way to their shim. A fork server has neither."""
         self.folder, self._send = folder, send
-
-    def _find_library(self) -> str:
-        """Returns the library whose import is registering a handler that may wait, or ""."""
-        library = importing_library(self.folder)
-        if not library or library == "grampus" or library in sys.stdlib_module_names:
-            return library
-        if self.allows_late_imports or not (self.is_in_function and is_called_by(self.folder)):
-            return library
-        return ""
 
     def run_on_sigterm(self) -> None:
         """Lets libraries save the work of earlier steps if this one times out or is cancelled."""

@@ -23,8 +23,6 @@ class Begin(Struct, frozen=True, array_like=True, tag="begin"):
     datasets: tuple[str, ...]
     #: Its limit in bytes, or 0.
     memory: int
-    #: If so, more exit handlers may wait, and the exit is cheaper.
-    is_format_3: bool = False
 
 
 class Exit(Struct, frozen=True, array_like=True, tag="exit"):

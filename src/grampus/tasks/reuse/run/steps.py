@@ -20,7 +20,6 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.tasks import runner
-from grampus.tasks.guard import is_guarded
 from grampus.tasks.reuse.log_descriptors import LogDescriptors
 from grampus.tasks.reuse.loop import MAX_DESCRIPTOR_GROWTH, MAX_MEMORY_GROWTH, find_leftovers
 from grampus.tasks.reuse.process_state import ProcessState
@@ -99,14 +98,12 @@ class Steps:
         #: The number of modules whose objects the garbage collector skips.
         self._frozen = 0
         #: True while the collector may skip those objects at the exit too.
-        self._may_stay_frozen = False
+        self._may_stay_frozen = True
         self._threshold = gc.get_threshold()[0]
         gc.set_threshold(_IMPORT_THRESHOLD)
 
     def run(self, message: Begin | Exit) -> tuple[int, bool]:
         code = 0
-        is_format_3 = isinstance(message, Begin) and message.is_format_3
-        self._may_stay_frozen = self._handlers.allows_late_imports = is_format_3
         while isinstance(message, Begin):
             code = self._run_step(message)
             if os.getpid() != self._pid:
@@ -228,9 +225,7 @@ class Steps:
             return f"it wrote to the temporary path {path}, which the next step would share"
         if reason := changes.reason or imports.kept.find_prepared(imports.datasets):
             return reason
-        # The steps of an earlier version may rely on each other's tables.
-        is_used = is_guarded() and self._duckdb.is_used()
-        return "it used the default connection of DuckDB" if is_used else ""
+        return "it used the default connection of DuckDB" if self._duckdb.is_used() else ""
 
     def _clean_up(self, step: Begin) -> str:
         """Prepares the process to wait. Returns why it can't, or ""."""

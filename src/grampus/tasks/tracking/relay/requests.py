@@ -22,7 +22,6 @@ from grampus.domain.tracking.mlflow_address import (
     RESUMED_TAG,
     attempt_name,
 )
-from grampus.tasks.guard import is_guarded
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.reports.run_warnings import append_warning
 from grampus.tasks.tracking.metric_writer import MetricWriter, may_resume
@@ -251,8 +250,7 @@ class TaskRelay(WorkflowRelay):
                 self._ended_unaware.append(run)
 
     def _log(self, run: str, batch: Fields) -> None:
-        if is_guarded():
-            check_batch(batch)
+        check_batch(batch)
         self.outbox.make_room()
         earlier, points = self._earlier.get(run), batch.get("metrics", ())
         new = [point for point in points if not (earlier and earlier.is_repeat(point))]

@@ -119,7 +119,6 @@ class RunShim(Shim):
             os.path.realpath(step.path or step.aside),
             tuple(each.folder for each in step.datasets),
             launch.limits.memory if launch.limits else 0,
-            step.is_format_3,
         )
         if kept is not None:
             self._tell(begin)  # If the process has just been killed, so has the step.

@@ -136,9 +136,7 @@ class DatasetCommitter:
             f" {what} when the task ended. Wait for that process (in a shell, with `wait`). If it"
             " is a server, stop it first, as in: trap 'pg_ctl stop' EXIT"
         )
-        if (record := self._staged.folder_record) is not None and record.is_guarded:
-            raise TaskFailure(f"nothing was saved: {text}", (OUTPUT_NOT_KEPT,))
-        self._warnings.append(text)
+        raise TaskFailure(f"nothing was saved: {text}", (OUTPUT_NOT_KEPT,))
 
     async def _commit_all(self) -> tuple[Change, ...]:
         record = self._staged.folder_record
@@ -359,7 +357,7 @@ class DatasetCommitter:
             f"because it only reads the dataset {loan.given.dataset}. To save them there, use"
             " `writes` instead of `reads`. If they are temporary, list those files in `scratch`"
         )
-        if lost and record.is_guarded and not record.is_job:
+        if lost and not record.is_job:
             text = f"its changes to {name_files(lost, self._mask)} would be lost, {why}"
             raise TaskFailure(text, (OUTPUT_NOT_KEPT,))
         if changed:

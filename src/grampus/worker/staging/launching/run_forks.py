@@ -20,17 +20,13 @@ from grampus.worker.staging.launching.preloading import find_imports
 from grampus.worker.staging.launching.start_method import choose_start
 
 
-def run_libraries(
-    plan: Plan, process: Process, bundle: str, is_format_3: bool
-) -> WarmLibraries | None:
+def run_libraries(plan: Plan, process: Process, bundle: str) -> WarmLibraries | None:
     """Returns what to preload if this step needs a new process, or None if that has to be cold."""
     task = plan.task
     assert isinstance(task.action, Python)
     if choose_start(task, process, never_writes=False).method != "libraries":
         return None
-    # Before `format: 3`, it matters for an exit handler whether the function imports its library.
-    call = task.action.call if is_format_3 else task.action.call.partition(":")[0]
-    folders = task.env.get(IMPORT_PATH, ".")
+    call, folders = task.action.call, task.env.get(IMPORT_PATH, ".")
     if (found := find_imports(bundle, call, folders, first_module(call, task.env))) is None:
         return None
     # A check would need a cold start after every edit.

@@ -92,7 +92,6 @@ class RunSharing:
             is_retry=invocation.attempt > 1,
             is_last=invocation.is_last_step,
             why_new=why_new,
-            is_format_3=invocation.is_format_3,
         )
 
     def on_ended(self, step: RunStep, function: str, use: ProcessUse) -> None:

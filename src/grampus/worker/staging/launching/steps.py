@@ -164,7 +164,7 @@ class LaunchSteps:
             if not isinstance(choice, str):
                 staged.step, staged.cold_reason = choice, "it was the first step in its process"
                 if bundle is not None and self.settings.warm:
-                    libraries = run_libraries(made, process, bundle, choice.is_format_3)
+                    libraries = run_libraries(made, process, bundle)
                     staged.libraries = libraries and _with_own_variables(libraries, staged)
                 return process
             staged.why_own_process = choice
@@ -302,7 +302,6 @@ class LaunchSteps:
             files_are_read=invocation.files_are_read,
             holds_leftovers=invocation.holds_leftovers,
             worker_paths=invocation.worker_paths,
-            is_guarded=invocation.is_guarded,
             scratch=attempt.task.scratch,
             is_job=invocation.holds_leftovers and attempt.task.name == JOB_TASK,
         )
@@ -367,9 +366,8 @@ class LaunchSteps:
         rank = attempt.invocation.rank
         cwd = process.cwd if staged.datasets is None else staged.datasets.on_disk(process.cwd)
         self.tracking.prepare(
-            staged.stem, attempt.task, replace(process, cwd=cwd), attempt.folder, rank,
-            is_guarded=attempt.invocation.is_guarded,
-        )  # fmt: skip
+            staged.stem, attempt.task, replace(process, cwd=cwd), attempt.folder, rank
+        )
         if attempt.invocation.splits_files:
             self.tracking.allow_split(staged.stem)
         return process

@@ -60,8 +60,6 @@ class OpenWork(Struct, frozen=True):
     dated_reads: Sequence[DatedRead] = ()
     #: True if it writes the drafts of an atomic run.
     writes_drafts: bool = False
-    #: `Invocation.is_guarded`
-    is_guarded: bool = True
 
 
 def open_work(queries: RunQueries, limit: int) -> list[tuple[str, int, int]]:
@@ -149,5 +147,4 @@ def _read(queries: RunQueries, run: str, index: int, opened: int) -> OpenWork | 
         read_covered(queries, run, graph, window),
         find_dated_reads(queries, graph, run, index) if kind == "decide" else (),
         bool(task.writes) and find_atomic(db, run) is not None,
-        queries.is_guarded(row[0], row[1]),
     )
