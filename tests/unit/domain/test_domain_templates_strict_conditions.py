@@ -126,8 +126,10 @@ def test_a_condition_within_a_template_does_not_guess(text):
 
 
 def test_the_rest_of_a_template_keeps_the_rules_of_jinja():
-    text = "{% if $word %}{{ $word | int(0) }} {{ $empty or 'x' }}{% endif %}"
+    text = (
+        "{% if $word %}{{ $word | int(0) }} {{ $empty or 'x' }}{% endif %}"
         "{% if $empty %}!{% endif %}"
+    )
     assert rendered(text) == "0 x"
 
 
