@@ -64,8 +64,7 @@ def tag_of(command):
 
 
 def tags_of_version(version):
-    handlers = versions.handlers(version)
-    return {kind.__struct_config__.tag for kind in (*handlers.keys, *handlers.runs)}
+    return {kind.__struct_config__.tag for kind in versions.command_types(version)}
 
 
 def read_logs(version):

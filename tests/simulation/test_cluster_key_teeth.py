@@ -19,6 +19,7 @@ from grampus.cluster.server_side.watch import WatchHub
 from grampus.consensus.membership import controller
 from grampus.ledger import versions
 from grampus.ledger.commands import TakeChecksum
+from grampus.ledger.dispatch.dispatcher import Dispatcher
 from grampus.ledger.keys import apply_sessions
 from grampus.ledger.keys.commands import Origin
 from grampus.ledger.keys.queries import KeyQueries
@@ -191,7 +192,7 @@ def begins_with_the_first_version_at_each_start(patch: Patch) -> None:
 
     def forgetful(self: Ledger, *args: Any, **named: Any) -> None:
         opened(self, *args, **named)
-        self._handlers = versions.handlers(versions.OLDEST_APPLIED)
+        self._dispatcher = Dispatcher(versions.OLDEST_APPLIED, self._decoder)
 
     patch.setattr(Ledger, "__init__", forgetful)
 

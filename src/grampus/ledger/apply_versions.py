@@ -2,3 +2,7 @@
 compares the version of its ledger with these names."""
 
 FIVE_RULES_VERSION = 15  # Every workflow follows the five rules of data.
+AFTER_ALERT_VERSION = 16  # A task whose run an alert has started can send any command.
+
+#: The apply version that brings a command, by its tag.
+NEW_COMMANDS: dict[str, int] = {}

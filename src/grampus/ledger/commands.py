@@ -19,6 +19,10 @@ class Refusal(Struct, frozen=True, array_like=True, tag="refused"):
     reason: str
 
 
+#: The answer to a command that contains one which the apply version doesn't have.
+UNKNOWN_COMMAND = Refusal("conflict", "this needs the newest Grampus on every server")
+
+
 class RaiseVersion(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="raise-version"
 ):

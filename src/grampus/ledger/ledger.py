@@ -14,7 +14,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
-from functools import cache, partial, reduce
+from functools import partial, reduce
 from operator import or_
 from pathlib import Path
 from typing import Any, Protocol
@@ -31,8 +31,10 @@ from grampus.ledger.calls.commands import is_few_calls
 from grampus.ledger.checksum import checksum
 from grampus.ledger.commands import COMMAND_TYPES, RaiseVersion, ReportChecksum, TakeChecksum
 from grampus.ledger.datasets.large_tables import LargeTables
+from grampus.ledger.dispatch.dispatcher import Dispatcher
 from grampus.ledger.header import APPLIED, check_wal
 from grampus.ledger.keys.commands import is_small_key_command
+from grampus.ledger.keys.handlers import HANDLERS as KEY_HANDLERS
 from grampus.ledger.keys.keyspace import Keyspace, forget_history
 from grampus.ledger.migrations.scripts import migrate_schema
 from grampus.ledger.run_warnings.commands import is_process_record
@@ -115,7 +117,7 @@ class Ledger:
                 f"the ledger in {path} has apply version {self._version}, and has to be migrated"
                 f" to {versions.OLDEST_APPLIED} before it is opened"
             )
-        self._handlers = versions.handlers(min(self._version, self._newest))
+        self._dispatcher = Dispatcher(min(self._version, self._newest), self._decoder)
         if self._version > self._newest:
             raise FolderError(
                 f"the ledger in {path} has apply version {self._version}, but this Grampus supports"
@@ -174,7 +176,7 @@ class Ledger:
         version, answers, checksum_commands = self._version, list[object](), list[object]()
         with nullcontext() if self._in_transaction else self._db.transaction():
             space = Keyspace(batch)
-            tx = RunTransaction(batch, self._graphs, space, version)
+            tx = RunTransaction(batch, self._graphs, space, version, self._dispatcher)
             series = KeySeries(self._db)
             for data in commands:
                 command = self._decode(index, data)
@@ -182,10 +184,11 @@ class Ledger:
                     answers.append(answer)
                     continue
                 kind = type(command)
-                if handle_keys := self._handlers.keys.get(kind):
+                is_known = kind in self._dispatcher.known
+                if is_known and (handle_keys := KEY_HANDLERS.get(kind)):
                     answers.append(handle_keys(space, command))
-                elif handle_runs := self._handlers.runs.get(kind):
-                    answers.append(handle_runs(tx, command))
+                elif is_known:
+                    answers.append(self._dispatcher.apply(tx, command))
                     series.begin(command, answers[-1])
                 elif isinstance(command, RaiseVersion):
                     # Events of the earlier commands of this entry are stored under the old version.
@@ -194,7 +197,7 @@ class Ledger:
                     version = self._raise_version(index, command.to, version)
                     answers.append(version)
                     space = Keyspace(batch)
-                    tx = RunTransaction(batch, self._graphs, space, version)
+                    tx = RunTransaction(batch, self._graphs, space, version, self._dispatcher)
                 elif isinstance(command, TakeChecksum | ReportChecksum):
                     checksum_commands.append(command)
                     answers.append(index if isinstance(command, TakeChecksum) else "told")
@@ -251,7 +254,7 @@ class Ledger:
             raise Outdated(_OUTDATED.format(index=index, why=why))
         migrate_schema(self._db, to)
         self._set("apply_version", to)
-        self._handlers = versions.handlers(to)
+        self._dispatcher = Dispatcher(to, self._decoder)
         self._graphs.clear()
         return to
 
@@ -269,11 +272,11 @@ class Ledger:
         version = self._version  # Another thread may raise it meanwhile.
         if version == self._newest:
             return
-        known = _known_commands(version)
+        known = self._dispatcher.known
         for data in (*commands, *map(without_actor, commands)):
             command = self._decoder.decode(data)
             kind = type(command)
-            unknown = kind not in known
+            unknown = kind not in known and kind not in COMMAND_TYPES
             if unknown or getattr(command, "needs", 1) > version:
                 raise VersionMismatch(
                     f"the cluster is at apply version {version}, and this needs a newer one:"
@@ -427,10 +430,3 @@ class Ledger:
 
     def close(self) -> None:
         self._db.close()
-
-
-@cache
-def _known_commands(version: int) -> frozenset[type]:
-    """Composing the handlers takes far longer than a proposal."""
-    handlers = versions.handlers(version)
-    return frozenset({*handlers.keys, *handlers.runs, *COMMAND_TYPES})

@@ -19,11 +19,12 @@ from grampus.cluster.server_side.server import ClusterServer
 from grampus.domain import required_version
 from grampus.domain.workflow import Workflow
 from grampus.ledger import versions
+from grampus.ledger.apply_versions import NEW_COMMANDS
+from grampus.ledger.dispatch.table import HANDLERS
 from grampus.ledger.keys import handlers as cluster_handlers
 from grampus.ledger.keys.commands import Put
 from grampus.ledger.keys.keyspace import Keyspace
 from grampus.ledger.migrations.scripts import scripts
-from grampus.ledger.subject import Subject
 from grampus.server.maintenance import ledger_audit
 from grampus.storage.sqlite.migrations import schema_version
 
@@ -76,7 +77,8 @@ def has_seven_slots(workflow: Workflow) -> bool:
 
 
 versions.NEWEST = NEXT
-versions.SUBJECTS += (Subject(since=NEXT, commands={Mark: mark}),)
+NEW_COMMANDS["mark"] = NEXT
+HANDLERS[Mark] = mark
 cluster_handlers.HANDLERS[Put] = put
 scripts()[NEXT] = Path(__file__).with_name("schema_next.sql").read_text()
 ClusterServer.put = marking_put  # type: ignore[method-assign]

@@ -53,13 +53,6 @@ def test_a_deployment_analyzes_no_graph_and_a_plan_leaves_no_definition_behind(m
     assert ledger._graphs.definition(ledger.database, "w", 1) is None
 
 
-def test_a_proposal_during_an_upgrade_composes_no_handlers(monkeypatch):
-    do(ledger := Ledger(None), RaiseVersion(1, versions.newest() - 1))
-    ledger.check_apply_version(commands := [encode_command(publishing("w"))])
-    monkeypatch.setattr(versions, "compose", pytest.fail)
-    ledger.check_apply_version(commands)
-
-
 @pytest.mark.parametrize(
     ("failing", "error", "kind", "started"),
     [(1, Overloaded, "overloaded", 0), (2, Overloaded, "", 5), (2, NoQuorum, "unknown-outcome", 2)],

@@ -21,7 +21,6 @@ from grampus.storage.sqlite.migrations import schema_version
 
 _RAISE = encode_command(RaiseVersion(0, 0))[:-2]
 _CREATE = Ledger._create
-_HANDLERS = versions.handlers
 _SCRIPTS = dict(scripts())
 #: Bytes 18 and 19 of a SQLite file say whether it has a WAL, which a database in memory can't have.
 _WITHOUT_WAL = b"\x01\x01"
@@ -53,18 +52,6 @@ def _copy_migrated(ledger, version):
 
 
 @lru_cache(maxsize=32)
-def _composed(version, *tables):
-    return _HANDLERS(version)
-
-
-def _handlers(version):
-    """Composing the handlers takes another 5 ms. Some tests change their tables, hence the key."""
-    tables = (versions.cluster_handlers.HANDLERS, versions.runs_handlers.HANDLERS)
-    key = (len(versions.SUBJECTS), *(tuple(table.items()) for table in tables))
-    keys = versions.cluster_handlers.of_version(version)
-    return versions.Handlers(keys, dict(_composed(version, *key).runs))
-
-
 def install():
     apply = Ledger.apply
 
@@ -80,4 +67,3 @@ def install():
         return apply(ledger, index, term, commands)
 
     Ledger._create, Ledger.apply = create_from_copy, apply_to_copy
-    versions.handlers = _handlers

@@ -98,7 +98,7 @@ def ask(book: Ticks, task: str) -> None:
     db = book.ledger.database
     batch = Batch(db, book.index, 1, book.ledger.revision)
     with db.transaction():
-        tx = RunTransaction(batch, GraphCache(), Keyspace(batch), book.ledger.apply_version)
+        tx = RunTransaction(batch, GraphCache(), Keyspace(batch), book.ledger.apply_version, None)
         apply.ask_for_task(tx, 500, "w", task)
 
 

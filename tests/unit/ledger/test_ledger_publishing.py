@@ -112,7 +112,7 @@ def test_a_savepoint_undoes_changes_of_keys():
     site = Site()
     before, db = site.rows(), site.ledger.database
     batch = Batch(db, 9, 1, site.ledger.revision)
-    tx = RunTransaction(batch, GraphCache(), Keyspace(batch), newest())
+    tx = RunTransaction(batch, GraphCache(), Keyspace(batch), newest(), None)
     with db.transaction():
         with tx.savepoint() as undo:
             tx.space.begin()

@@ -15,8 +15,9 @@ from msgspec import Struct
 
 from grampus.errors import FolderError, Outdated, VersionMismatch
 from grampus.ledger import commands, versions
-from grampus.ledger.access.commands import As
+from grampus.ledger.apply_versions import NEW_COMMANDS
 from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.dispatch.table import HANDLERS
 from grampus.ledger.keys import handlers as cluster_handlers
 from grampus.ledger.keys.commands import Delete, Put, encode_command
 from grampus.ledger.keys.keyspace import Keyspace
@@ -25,7 +26,6 @@ from grampus.ledger.ledger import Ledger
 from grampus.ledger.migrations.scripts import scripts
 from grampus.ledger.runs import commands as runs
 from grampus.ledger.runs.commands import ApplyWorkflow2, Refusal
-from grampus.ledger.subject import Subject
 from grampus.storage.sqlite.migrations import schema_version
 
 NOW = versions.newest()
@@ -52,7 +52,8 @@ def mark(tx, command: Mark) -> str:
 def learn_the_next_version(patch: pytest.MonkeyPatch) -> None:
     """Adds a next version to this process: a changed handler, a new command, a new table."""
     patch.setattr(versions, "NEWEST", NEXT)
-    patch.setattr(versions, "SUBJECTS", (*versions.SUBJECTS, Subject(NEXT, {Mark: mark})))
+    patch.setitem(NEW_COMMANDS, "mark", NEXT)
+    patch.setitem(HANDLERS, Mark, mark)
     patch.setitem(cluster_handlers.HANDLERS, Put, put_twice)
     script = files("tests.acceptance.next_grampus").joinpath("schema_next.sql")
     patch.setitem(scripts(), NEXT, script.read_text())
@@ -245,15 +246,3 @@ def test_a_folder_of_another_build_of_an_unreleased_version_is_refused(
     ledger.close()
     with pytest.raises(FolderError, match=rf"another development build.*\({named}\b"):
         Ledger(path)
-
-
-def test_users_can_send_the_commands_of_every_subject() -> None:
-    assert As in versions.SUBJECTS[-1].contains, "`As` applies only the subjects listed above it"
-
-
-def test_proposals_during_an_upgrade_compose_no_handlers(monkeypatch) -> None:
-    ledger = Ledger(None)
-    ledger.check_apply_version([PUT])
-    monkeypatch.setattr(versions, "handlers", lambda _: pytest.fail("they were composed again"))
-    ledger.check_apply_version([PUT])
-    ledger.close()

@@ -3,6 +3,9 @@ saved with those roles."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from grampus.domain.access.people import GROUP
 from grampus.domain.access.roles import Role, covers, patterns_for
 from grampus.ledger.access.commands import GrantRole, RevokeRole
@@ -10,17 +13,17 @@ from grampus.ledger.access.logins import LogInByProvider, SetPassword
 from grampus.ledger.access.rows import held_grants
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.subject import Handler
 from grampus.storage.sqlite import Database
 
 #: The commands that can take away a role: directly, or by changing a user's groups.
 RoleChange = GrantRole | RevokeRole | LogInByProvider | SetPassword
 
 
-def remember_lost_roles(handler: Handler, tx: RunTransaction, command: RoleChange) -> object:
+@contextmanager
+def remember_lost_roles(tx: RunTransaction, command: RoleChange) -> Iterator[None]:
     db = tx.db
     before = {name: _patterns(db, name) for name in _affected_users(db, command)}
-    answer = handler(tx, command)
+    yield
     lost = [(name, p) for name, had in before.items() for p in sorted(had - _patterns(db, name))]
     if lost:
         saves = dict(db.query("SELECT author, max(saved) FROM note_version GROUP BY author"))
@@ -28,7 +31,6 @@ def remember_lost_roles(handler: Handler, tx: RunTransaction, command: RoleChang
             "INSERT OR REPLACE INTO former_author (person, pattern, last_save) VALUES (?, ?, ?)",
             [(name, pattern, saves[name]) for name, pattern in lost if name in saves],
         )
-    return answer
 
 
 def saved_as_author(queries: RunQueries, workflow: str, path: str, version: int, hash: str) -> bool:

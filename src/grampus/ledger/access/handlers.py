@@ -1,36 +1,28 @@
-"""Applies commands on behalf of callers, and lists the commands about users."""
+"""Applies commands on behalf of callers."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-import msgspec
-
 from grampus.domain.access.caller import NODE_USER
 from grampus.domain.access.people import TokenKind
-from grampus.ledger.access import audit, owners, people, tokens
+from grampus.ledger.access import audit
 from grampus.ledger.access.commands import (
     AddPerson,
     CreateApiToken,
     DisablePerson,
-    ForgetAccess,
     GrantRole,
     RenewNodeToken,
     RevokeApiToken,
     RevokeRole,
 )
-from grampus.ledger.access.former_authors import remember_lost_roles
-from grampus.ledger.access.logins import LogInByProvider, SetPassword
 from grampus.ledger.access.rows import node_token_number
 from grampus.ledger.access.scopes import account_of
 from grampus.ledger.actor import NO_STAMP, STALE_RIGHTS, As
-from grampus.ledger.commands import Refusal
-from grampus.ledger.keys.commands import decode_change
+from grampus.ledger.commands import UNKNOWN_COMMAND, Refusal
 from grampus.ledger.keys.handlers import HANDLERS as KEY_HANDLERS
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.commands import RetryRun
 from grampus.ledger.runs.events import RunRetried, RunSubmitted, WorkflowApplied
-from grampus.ledger.subject import Handlers, Subject, after, around, decoder_of
 from grampus.storage.sqlite import Database
 
 #: The tags of the commands that publish several definitions. Their package imports this one.
@@ -38,18 +30,15 @@ _PUBLISHING = ("stage-part", "publish-all", "deploy")
 _OF_RIGHTS = (AddPerson, DisablePerson, GrantRole, RevokeRole, RevokeApiToken, RenewNodeToken)
 
 
-def apply_as(handlers: Handlers, tx: RunTransaction, actor: As) -> object:
+def apply_as(tx: RunTransaction, actor: As) -> object:
     if not _has_same_rights(tx.db, actor):
         return Refusal(STALE_RIGHTS, "the rights of the caller have changed")
     if not actor.command:
         _record(tx.db, actor, actor.target, "ok", False)
         return "recorded"
-    try:
-        # Looking up the decoder for all commands would take much of a put's time.
-        inner = decode_change(actor.command)
-        inner = inner or decoder_of((*KEY_HANDLERS, *handlers)).decode(actor.command)
-    except msgspec.MsgspecError:
-        return Refusal("conflict", "this needs the newest Grampus on every server")
+    inner = tx.decode(actor.command)
+    if inner is None or isinstance(inner, As):
+        return UNKNOWN_COMMAND
     before = len(tx.batch.events)
     tx.actor = actor
     if handle_keys := KEY_HANDLERS.get(type(inner)):
@@ -57,7 +46,7 @@ def apply_as(handlers: Handlers, tx: RunTransaction, actor: As) -> object:
         answer, events = handle_keys(tx.space, inner), []
         tx.space.user = tx.space.account = ""
     else:
-        answer, events = handlers[type(inner)](tx, inner), tx.batch.events[before:]
+        answer, events = tx.apply(inner), tx.batch.events[before:]
     tx.actor = None
     applied = _store_authors(tx.db, actor, events)
     if isinstance(answer, Refusal):
@@ -118,28 +107,3 @@ def _store_authors(db: Database, actor: As, events: Sequence[object]) -> list[st
                 (actor.who, actor.user, actor.run, event.run),
             )
     return applied
-
-
-ACCESS = Subject(
-    commands={
-        AddPerson: people.add_person,
-        DisablePerson: people.disable_person,
-        GrantRole: people.grant_role,
-        RevokeRole: people.revoke_role,
-        CreateApiToken: tokens.create_token,
-        RevokeApiToken: tokens.revoke_token,
-        RenewNodeToken: tokens.renew_node_token,
-        ForgetAccess: audit.forget,
-    },
-)
-OWNERS = Subject(
-    wraps=[
-        after(owners.store_creator, CreateApiToken),
-        around(owners.refuse_orphaned_retry, RetryRun),
-        around(remember_lost_roles, GrantRole, RevokeRole, LogInByProvider, SetPassword),
-        around(people.hide_data_by_default, AddPerson, GrantRole),
-    ],
-)
-LEAVERS = Subject(extends={DisablePerson: owners.disable_owner})
-#: The last subject of all, because `As` can contain any other command.
-ACTORS = Subject(contains={As: apply_as})

@@ -27,7 +27,6 @@ from grampus.ledger.access.tokens import end_token, refuse_held, store_token
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.subject import Subject
 
 #: Codes of refusals: the secret has been used or has ended; the person has no role; a new user
 #: cannot have the name that the provider gives them.
@@ -232,12 +231,4 @@ def _note_login(tx: RunTransaction, at: int, login: ApiToken, way: str) -> Store
 _USED_CODE = Refusal(ENDED, "the code has already been used, or has expired: get a new one")
 _USED_INVITATION = Refusal(
     ENDED, "the invitation has been used, replaced or has expired: ask an admin for a new one"
-)
-LOGINS = Subject(
-    commands={
-        LogIn: log_in,
-        UseCode: use_code,
-        SetPassword: set_password,
-        LogInByProvider: log_in_by_provider,
-    },
 )

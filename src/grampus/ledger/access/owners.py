@@ -12,13 +12,13 @@ from msgspec import Struct
 
 from grampus.ledger.access.changes import actor_name
 from grampus.ledger.access.commands import CreateApiToken, DisablePerson
+from grampus.ledger.access.people import disable_person
 from grampus.ledger.access.tokens import end_token
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import RetryRun
 from grampus.ledger.runs.flow_commands import EndCleanup
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.subject import Handler, Handlers
 from grampus.storage.sqlite import Database
 
 #: Kernels are trials too, but they end as soon as their owner is no longer an author.
@@ -43,31 +43,31 @@ class OwnedItem(Struct, frozen=True):
     user: str = ""
 
 
-def store_creator(tx: RunTransaction, command: CreateApiToken, answer: object) -> None:
-    if tx.actor is not None and not isinstance(answer, Refusal):
+def store_creator(tx: RunTransaction, command: CreateApiToken) -> None:
+    if tx.actor is not None:
         sql = "UPDATE api_token SET creator = ? WHERE id = ?"
         tx.db.execute(sql, (tx.actor.user, command.token.id))
 
 
-def disable_owner(handlers: Handlers, tx: RunTransaction, command: DisablePerson) -> object:
+def disable_owner(tx: RunTransaction, command: DisablePerson) -> object:
     """Disables a user, and ends their invitations and trials. Cleanup tasks are their code too, so
     they don't run."""
-    answer = handlers[DisablePerson](tx, command)
+    answer = disable_person(tx, command)
     if isinstance(answer, Refusal) or not command.disabled:
         return answer
     invitations = "SELECT id FROM api_token WHERE creator = ? AND kind = 'invitation' ORDER BY id"
     for (id,) in tx.db.query(invitations, (command.name,)):
         end_token(tx, command.at, id, actor_name(tx))
     for run, _ in tx.db.query(_ACTIVE_TRIALS, (command.name,)):
-        handlers[EndCleanup](tx, EndCleanup(command.at, run, actor_name(tx)))
+        tx.apply(EndCleanup(command.at, run, actor_name(tx)))
     return answer
 
 
-def refuse_orphaned_retry(handler: Handler, tx: RunTransaction, command: RetryRun) -> object:
+def refuse_orphaned_retry(tx: RunTransaction, command: RetryRun) -> Refusal | None:
     if owner := find_disabled_owner(tx.db, command.run):
         text = f"run {command.run} is a job or trial of {owner}, who is disabled"
         return Refusal("conflict", f"{text}. Submit it again under your own name")
-    return handler(tx, command)
+    return None
 
 
 def find_disabled_owner(db: Database, run: str) -> str:

@@ -12,11 +12,10 @@ from grampus.domain.access.people import (
 )
 from grampus.ledger.access.changes import actor_name, announce
 from grampus.ledger.access.commands import AddPerson, DisablePerson, GrantRole, RevokeRole
-from grampus.ledger.access.rows import find_person, has_users, own_grants
+from grampus.ledger.access.rows import find_person, own_grants
 from grampus.ledger.access.tokens import end_tokens_of
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.subject import Handler
 
 _PUT_GRANT = "INSERT OR REPLACE INTO access (who, pattern, role) VALUES (?, ?, ?)"
 _HAS_USERS = "INSERT OR IGNORE INTO meta (key, value) VALUES ('has_users', 1)"
@@ -47,16 +46,10 @@ def add_person(tx: RunTransaction, command: AddPerson) -> str | Refusal:
     return "added"
 
 
-def hide_data_by_default(
-    handler: Handler, tx: RunTransaction, command: AddPerson | GrantRole
-) -> object:
-    """Turns on `hide_data` with the first user or group. Nodes that had users before the setting
+def hide_data_by_default(tx: RunTransaction) -> None:
+    """Turns on `hide_data`, with the first user or group. Nodes that had users before the setting
     existed don't get this mark, because their tasks may rely on the node's token."""
-    had_users = has_users(tx.db)
-    answer = handler(tx, command)
-    if has_users(tx.db) and not had_users:
-        tx.db.execute("INSERT INTO meta (key, value) VALUES ('hides_data', 1)")
-    return answer
+    tx.db.execute("INSERT INTO meta (key, value) VALUES ('hides_data', 1)")
 
 
 def disable_person(tx: RunTransaction, command: DisablePerson) -> int | Refusal:

@@ -7,7 +7,9 @@ gets the longest pattern of any author.
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import NamedTuple
 
 from grampus.domain.access.caller import NODE_USER
 from grampus.domain.access.roles import BUILT_IN, EVERYTHING, Role
@@ -17,9 +19,7 @@ from grampus.ledger.access.owners import find_disabled_owner
 from grampus.ledger.access.rows import actor_grants, has_users
 from grampus.ledger.actor import As
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.commands import SubmitTrial
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.subject import Handler
 from grampus.ledger.team_rows import find_team, isolated_after
 from grampus.storage.sqlite import Database
 
@@ -79,13 +79,14 @@ def account_of(tx: RunTransaction, actor: As) -> str:
     return account_of_tasks(scope_of_run(tx.db, actor.run).pattern, actor.who.partition(":")[2])
 
 
-def keep_scope(handler: Handler, tx: RunTransaction, command: Any) -> object:
+@contextmanager
+def keep_scope(tx: RunTransaction, name: str) -> Iterator[None]:
     """Stores the scope of the version that an apply or a trial creates, if it creates one."""
     if tx.actor is None or not has_users(tx.db):
-        return handler(tx, command)
-    name = command.workflow if isinstance(command, SubmitTrial) else command.name
+        yield
+        return
     before = tx.db.value(_NEWEST, (name,))
-    answer = handler(tx, command)
+    yield
     if (version := tx.db.value(_NEWEST, (name,))) != before:
         grants = actor_grants(tx.db, tx.actor)
         own = [g.pattern for g in grants if g.role.includes(Role.AUTHOR)]
@@ -96,7 +97,6 @@ def keep_scope(handler: Handler, tx: RunTransaction, command: Any) -> object:
         )
         if any(g.role is Role.ADMIN for g in grants):
             _place_admins_version(tx.db, name, version)
-    return answer
 
 
 def _place_admins_version(db: Database, name: str, version: int) -> None:

@@ -9,7 +9,6 @@ from grampus.ledger.airflow.commands import DeclareEnding
 from grampus.ledger.runs.apply.rows.run_rows import read_run, table_of
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
-from grampus.ledger.subject import Subject
 
 _LIVE = "SELECT 1 FROM attempt WHERE run = ? AND task = ? AND attempt = ? AND ended IS NULL"
 
@@ -57,6 +56,3 @@ def declare_ending(tx: RunTransaction, command: DeclareEnding) -> str | Refusal:
         [(row.id, reader, each.workflow, each.tick, each.task) for each in ending.inputs],
     )
     return "declared"
-
-
-AIRFLOW = Subject(commands={DeclareEnding: declare_ending})

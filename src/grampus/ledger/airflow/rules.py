@@ -8,10 +8,9 @@ from grampus.ledger.runs.apply.runs import find_repeated
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.dag_schedules import store_last_run
 from grampus.ledger.runs.apply.workflows.schedules import forget_skipped_after
-from grampus.ledger.runs.commands import Refusal
+from grampus.ledger.runs.commands import PauseSchedule, Refusal
 from grampus.ledger.runs.dag_rows import NEVER_RESUMED, find_named_run, find_run_of_tick
 from grampus.ledger.runs.events import SchedulePlanned
-from grampus.ledger.subject import Handlers, Subject
 from grampus.storage.sqlite import Database
 
 
@@ -30,7 +29,7 @@ def find_duplicate(db: Database, command: StartDagRun) -> tuple[str, str] | None
     return None if run is None else (run, "this logical date")
 
 
-def start_dag_run(handlers: Handlers, tx: RunTransaction, command: StartDagRun) -> object:
+def start_dag_run(tx: RunTransaction, command: StartDagRun) -> object:
     submit, name = command.submit, command.name
     if (repeated := find_repeated(tx, submit.run, submit.request)) is not None:
         return repeated
@@ -39,7 +38,7 @@ def start_dag_run(handlers: Handlers, tx: RunTransaction, command: StartDagRun) 
         text = f"run {run} of {submit.workflow} already has {what}"
         advice = f"To run its tasks again: grampus run retry {run} --from TASK"
         return Refusal("conflict", f"{text}. {advice}")
-    answer = handlers[type(command.command)](tx, command.command)
+    answer = tx.apply(command.command)
     if answer == "created":
         tx.db.execute(
             "INSERT INTO airflow_run VALUES (?, ?, ?, ?, ?, ?)",
@@ -77,10 +76,6 @@ def take_over_schedule(tx: RunTransaction, command: TakeOverSchedule) -> str | R
         SchedulePlanned, at=command.at, keep=False, workflow=name, version=command.version,
         next_tick=command.next_tick, paused=False,
     )  # fmt: skip
+    # No observer sees a takeover, so a resume starts the run of the asset events that wait.
+    tx.apply(PauseSchedule(command.at, name, False, ""))
     return "active"
-
-
-DAG_RULES = Subject(
-    commands={TakeOverSchedule: take_over_schedule},
-    contains={StartDagRun: start_dag_run},
-)

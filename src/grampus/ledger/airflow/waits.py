@@ -12,7 +12,6 @@ from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.subject import Subject
 
 _LIVE = "SELECT attempt FROM attempt WHERE run = ? AND task = ? AND ended IS NULL"
 
@@ -72,6 +71,3 @@ def is_crowded(queries: RunQueries, run: str, index: int) -> bool:
         if (graph := queries.graph(workflow, version)) and graph.is_airflow
     )
     return earlier >= lasting_waiters(*row[2:])
-
-
-AIRFLOW_WAITS = Subject(commands={HandOverTry: hand_over_try})

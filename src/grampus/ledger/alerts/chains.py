@@ -10,15 +10,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-import msgspec
-
 from grampus.ledger.alerts.commands import ALERT_REQUEST, AfterAlert
 from grampus.ledger.alerts.subjects import BACKFILL, START
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.events import RunRetried, RunSubmitted
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.subject import Handlers, decoder_of
 from grampus.ledger.topics.events import TopicEventPublished
 from grampus.storage.sqlite.database import Database
 
@@ -123,17 +119,10 @@ def _store(tx: RunTransaction, at: int, id: str, chain: Chain) -> None:
     )
 
 
-def apply_after_alert(handlers: Handlers, tx: RunTransaction, command: AfterAlert) -> object:
-    """Applies the command within, and stores the chain of all that it starts."""
-    try:
-        inner = decoder_of(tuple(handlers)).decode(command.command)
-    except msgspec.MsgspecError:
-        return Refusal("conflict", "this needs the newest Grampus on every server")
-    before = len(tx.batch.events)
-    answer = handlers[type(inner)](tx, inner)
-    for id in _list_started(tx.db, tx.batch.events[before:]):
+def keep_chain(tx: RunTransaction, command: AfterAlert, events: Sequence[object]) -> None:
+    """Stores the chain of all that the command within `command` has started."""
+    for id in _list_started(tx.db, events):
         _store(tx, command.at, id, Chain(command.chain, command.guesses))
-    return answer
 
 
 def _list_started(db: Database, events: Sequence[object]) -> list[str]:

@@ -18,10 +18,9 @@ from grampus.ledger.runs.apply.progress import finish_run_if_done
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import TaskWork
-from grampus.ledger.runs.flow_commands import CancelTask, DecideTasks, SetTask
+from grampus.ledger.runs.flow_commands import CancelTask, SetTask
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.story import with_reason
-from grampus.ledger.subject import Handler, Subject, around, on_events
 from grampus.storage.sqlite import Database
 
 
@@ -88,15 +87,15 @@ def send_questions(tx: RunTransaction, events: list[object]) -> None:
                 )  # fmt: skip
 
 
-def refuse_bypass(handler: Handler, tx: RunTransaction, command: SetTask | CancelTask) -> object:
+def refuse_bypass(tx: RunTransaction, command: SetTask | CancelTask) -> Refusal | None:
     row = read_run(tx, command.run)
     graph = None if row is None else tx.graph(row.workflow, row.version)
     if graph is None or not graph.approvals or command.task not in graph.index:
-        return handler(tx, command)
+        return None
     index = graph.index[command.task]
     # What follows a cancelled task runs only if that task is optional.
     if isinstance(command, CancelTask) and index not in graph.rules.optional:
-        return handler(tx, command)
+        return None
     rows = tx.db.query(
         "SELECT idx FROM task_run WHERE run = ? AND state = 'SUCCEEDED'", (command.run,)
     )
@@ -104,7 +103,7 @@ def refuse_bypass(handler: Handler, tx: RunTransaction, command: SetTask | Cance
     text = _describe_missing(graph, index, succeeded, command.run)
     if isinstance(command, SetTask):
         text = text or _describe_shown(graph, command.task, succeeded)
-    return Refusal("conflict", text) if text else handler(tx, command)
+    return Refusal("conflict", text) if text else None
 
 
 def _describe_missing(graph: Graph, index: int, succeeded: set[int], run: str) -> str:
@@ -135,9 +134,3 @@ def _describe_shown(graph: Graph, name: str, succeeded: set[int]) -> str:
                 f" result, retry the run with --from {name}"
             )
     return ""
-
-
-APPROVALS = Subject(
-    commands={AnswerTask: answer_task},
-    wraps=[on_events(send_questions, DecideTasks), around(refuse_bypass, SetTask, CancelTask)],
-)

@@ -13,16 +13,14 @@ from msgspec.structs import replace
 from grampus.domain.airflow.assets import AssetEvent, prefix_of
 from grampus.domain.flow.elements import element_number
 from grampus.domain.run import AttemptState
-from grampus.ledger.airflow.commands import TakeOverSchedule
 from grampus.ledger.assets.commands import OfferAssetEvents, PostAssetEvent
-from grampus.ledger.assets.consumers import forget_consumed, record_uses, start_if_due
+from grampus.ledger.assets.consumers import record_uses, start_if_due
 from grampus.ledger.assets.publishing import publish
 from grampus.ledger.assets.rows import decode_event
-from grampus.ledger.run_inputs import after_deletion
 from grampus.ledger.runs.apply.datasets.trials import trial_of_actor
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.commands import PauseSchedule, Refusal, Retain
+from grampus.ledger.runs.commands import Refusal, Retain
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.events import (
     AttemptFinished,
@@ -32,7 +30,6 @@ from grampus.ledger.runs.events import (
     WorkflowDeleted,
     WorkflowPaused,
 )
-from grampus.ledger.subject import Handlers, Subject, after, on_events
 
 _LIVE = "SELECT 1 FROM attempt WHERE run = ? AND task = ? AND attempt = ? AND ended IS NULL"
 _MAX_DELETED_EVENTS = 10_000
@@ -103,32 +100,9 @@ def _publish_offer(tx: RunTransaction, end: AttemptFinished | AttemptSucceededLa
     return consumers
 
 
-def start_resumed(tx: RunTransaction, command: PauseSchedule, answer: object) -> None:
-    start_if_due(tx, command.at, command.workflow)
-
-
-def take_over_consumer(handlers: Handlers, tx: RunTransaction, command: TakeOverSchedule) -> object:
-    """Resumes the schedule once more, because alerts and deadlines don't observe a takeover."""
-    if (answer := handlers[TakeOverSchedule](tx, command)) == "active":
-        handlers[PauseSchedule](tx, PauseSchedule(command.at, command.workflow, False, ""))
-    return answer
-
-
-def forget_asset_events(tx: RunTransaction, command: Retain, answer: object) -> None:
+def forget_asset_events(tx: RunTransaction, command: Retain) -> None:
     tx.db.execute(
         "DELETE FROM asset_event WHERE id IN"
         " (SELECT id FROM asset_event WHERE kept = 0 AND at < ? ORDER BY at, id LIMIT ?)",
         (command.before, _MAX_DELETED_EVENTS),
     )
-
-
-ASSETS = Subject(
-    commands={OfferAssetEvents: offer_events, PostAssetEvent: post_event},
-    wraps=[
-        on_events(observe_for_assets),
-        after(start_resumed, PauseSchedule),
-        after_deletion(forget_consumed),
-        after(forget_asset_events, Retain),
-    ],
-)
-ASSETS_OF_TAKEOVER = Subject(extends={TakeOverSchedule: take_over_consumer})

@@ -1,25 +1,16 @@
-"""The handlers of backfills."""
+"""What backfills add to the deletion of workflows and runs."""
 
 from __future__ import annotations
 
-from grampus.ledger.backfills import apply
-from grampus.ledger.backfills.commands import (
-    FireBackfill,
-    StartBackfill,
-    StartRepair,
-    StartReverseBackfill,
-    SteerBackfill,
-)
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import DeleteWorkflow, Retain
-from grampus.ledger.subject import Handler, Subject, after, around
 
 #: How many ticks of finished backfills one `Retain` deletes.
 MAX_DELETED_TICKS = 5_000
 
 
-def refuse_unfinished(handler: Handler, tx: RunTransaction, command: DeleteWorkflow) -> object:
+def refuse_unfinished(tx: RunTransaction, command: DeleteWorkflow) -> Refusal | None:
     unfinished = tx.db.value(
         "SELECT id FROM backfill WHERE workflow = ? AND ended IS NULL ORDER BY seq LIMIT 1",
         (command.name,),
@@ -27,10 +18,10 @@ def refuse_unfinished(handler: Handler, tx: RunTransaction, command: DeleteWorkf
     if unfinished is not None:
         text = f"{unfinished} of {command.name} is not finished: cancel it first"
         return Refusal("conflict", text)
-    return handler(tx, command)
+    return None
 
 
-def forget_oldest(tx: RunTransaction, command: Retain, answer: object) -> None:
+def forget_oldest(tx: RunTransaction, command: Retain) -> None:
     """Deletes the oldest finished backfill. It is kept as long as its runs, which may be
     retried."""
     oldest = tx.db.value(
@@ -47,15 +38,3 @@ def forget_oldest(tx: RunTransaction, command: Retain, answer: object) -> None:
         )
         if tx.db.one("SELECT 1 FROM backfill_tick WHERE backfill = ?", (oldest,)) is None:
             tx.db.execute("DELETE FROM backfill WHERE id = ?", (oldest,))
-
-
-BACKFILLS = Subject(
-    commands={
-        StartBackfill: apply.start_backfill,
-        SteerBackfill: apply.steer_backfill,
-        FireBackfill: apply.fire_backfill,
-        StartReverseBackfill: apply.start_backfill,
-        StartRepair: apply.start_backfill,
-    },
-    wraps=[around(refuse_unfinished, DeleteWorkflow), after(forget_oldest, Retain)],
-)

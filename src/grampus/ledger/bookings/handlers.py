@@ -7,13 +7,11 @@ import msgspec
 from grampus.domain.flow.elements import task_index
 from grampus.domain.run import FINAL_ATTEMPT
 from grampus.ledger.access.rows import has_users
-from grampus.ledger.bookings.commands import Preempt, ReportAttempt2, StartBooked
-from grampus.ledger.bookings.starts import start_booked
+from grampus.ledger.bookings.commands import Preempt, ReportAttempt2
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.booked.gangs import LiveMember, live_members, stop_attempts
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, ReportAttempt
-from grampus.ledger.subject import Subject
 
 _REPORT_FIELDS = len(ReportAttempt.__struct_fields__)
 
@@ -92,8 +90,3 @@ def _store_outcome(tx: RunTransaction, command: ReportAttempt2, cause: str) -> N
             None if command.files is None else command.files.blob, command.session, command.n,
         ),
     )  # fmt: skip
-
-
-BOOKINGS = Subject(
-    commands={StartBooked: start_booked, Preempt: preempt, ReportAttempt2: report},
-)

@@ -18,7 +18,6 @@ from grampus.ledger.bucket.commands import (
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.queries.blobs import read_referenced_blobs
-from grampus.ledger.subject import Subject
 from grampus.storage.sqlite import Database
 
 _CHANGED = Refusal("conflict", "the cluster's storage setting has just changed")
@@ -124,18 +123,3 @@ def report_detour(tx: RunTransaction, command: ReportDetour) -> None:
     if command.problem:
         row = command.worker, command.problem, command.at
         tx.db.execute("INSERT INTO bucket_detour VALUES (?, ?, ?)", row)
-
-
-BUCKET = Subject(
-    commands={
-        SetBucket: set_bucket,
-        UnsetBucket: unset_bucket,
-        RecordObject: record_object,
-        RetireObjects: retire_objects,
-        ReleaseObject: release_object,
-        ForgetObjects: forget_objects,
-        ReportBucket: report_bucket,
-        RecordUpload: record_upload,
-        ReportDetour: report_detour,
-    },
-)

@@ -29,11 +29,10 @@ from grampus.ledger.runs.apply.rows.run_rows import RunRow, read_run
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.runs import end_cleanup
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.commands import DrainWorker, ExpireRun, Refusal
+from grampus.ledger.runs.commands import ExpireRun, Refusal
 from grampus.ledger.runs.events import CallsChanged, DriverKept, WorkerDraining
 from grampus.ledger.runs.flow_commands import CancelTask, EndCleanup, SetTask
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.subject import Handler, Subject, around, on_events
 
 #: How many runs one `EndTimers` wakes.
 _MAX_WOKEN = 100
@@ -145,9 +144,9 @@ def _has_params(new: NewCall) -> bool:
     return new.encoding == "json" and new.blob is None and new.data.startswith(b"{")
 
 
-def limit_cleanup(handler: Handler, tx: RunTransaction, command: ExpireRun) -> object:
-    """Ends a cancelled run whose function has used up its time for cleaning up."""
-    answer = handler(tx, command)
+def limit_cleanup(tx: RunTransaction, command: ExpireRun, answer: object) -> object:
+    """Ends a cancelled run whose function has used up its time for cleaning up. `answer` is
+    what an ordinary run gets, and the result takes its place."""
     if not isinstance(answer, Refusal) or answer.code != "not-active":
         return answer
     found = _find_dynamic(tx, command.run)
@@ -176,11 +175,12 @@ def _postpone_limit(tx: RunTransaction, command: ExpireRun) -> bool:
     return True
 
 
-def cancel_call(handler: Handler, tx: RunTransaction, command: CancelTask) -> object:
-    """Cancels one call. The function gets `TaskFailed` for it."""
+def cancel_call(tx: RunTransaction, command: CancelTask) -> TaskState | Refusal | None:
+    """Cancels one call. The function gets `TaskFailed` for it. Returns None unless the run is
+    dynamic."""
     found = _find_dynamic(tx, command.run)
     if found is None:
-        return handler(tx, command)
+        return None
     row, graph = found
     key = row.id, graph.find(command.task)
     number = tx.db.value(
@@ -194,10 +194,10 @@ def cancel_call(handler: Handler, tx: RunTransaction, command: CancelTask) -> ob
     return TaskState(tx.db.value("SELECT state FROM element WHERE run = ? AND idx = ?", key))
 
 
-def refuse_edit(handler: Handler, tx: RunTransaction, command: SetTask) -> object:
+def refuse_edit(tx: RunTransaction, command: SetTask) -> Refusal | None:
     """Only the function decides what a dynamic run does."""
     if _find_dynamic(tx, command.run) is None:
-        return handler(tx, command)
+        return None
     text = "a dynamic workflow has no graph whose tasks you could set or skip"
     return Refusal("conflict", f"{text}. Use `grampus run retry RUN --from CALL`")
 
@@ -240,14 +240,3 @@ def end_timers(tx: RunTransaction, command: EndTimers) -> int:
         assert found is not None
         OpenMaps(tx, command.at, *found).end_due_timers()
     return len(runs)
-
-
-CALLS = Subject(
-    commands={AddCalls: add_calls, ParkDriver: park_driver, EndTimers: end_timers},
-    wraps=[
-        around(limit_cleanup, ExpireRun),
-        around(cancel_call, CancelTask),
-        around(refuse_edit, SetTask),
-        on_events(move_drivers, DrainWorker),
-    ],
-)

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from grampus.domain.datasets.records import is_records
-from grampus.ledger.datasets.commands import ExpireEarly
+from grampus.ledger.datasets.commands import ExpireEarly, SweepPartitions
 from grampus.ledger.datasets.expiry import read_expired
 from grampus.ledger.datasets.history import read_undo_points
+from grampus.ledger.datasets.partition_sweep import sweep_partitions
 from grampus.ledger.runs.apply.datasets.publishing import drop_failed_drafts
 from grampus.ledger.runs.apply.datasets.versions import delete_versions
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -14,7 +15,6 @@ from grampus.ledger.runs.dataset_flow.ordering import FindGraph
 from grampus.ledger.runs.dataset_rows import VersionKey
 from grampus.ledger.runs.partition_rows import read_shape
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.subject import Subject
 from grampus.storage.sqlite import Database
 
 _IS_ON_DISK = "NOT EXISTS (SELECT 1 FROM bucket_object WHERE hash = b.hash)"
@@ -76,11 +76,8 @@ def has_expired_early(queries: RunQueries, name: str) -> bool:
 def expire_early(tx: RunTransaction, command: ExpireEarly) -> None:
     db, at, name = tx.db, command.at, command.name
     spare = _find_spare(db, tx.find_graph, name, at)
-    if not (spare or _has_failed_draft(db, name)):
-        return
-    delete_versions(tx, at, name, "", spare)
-    drop_failed_drafts(tx, at, name)
-    db.execute("INSERT OR IGNORE INTO dataset_shortage VALUES (?)", (name,))
-
-
-EARLY_EXPIRY = Subject(commands={ExpireEarly: expire_early})
+    if spare or _has_failed_draft(db, name):
+        delete_versions(tx, at, name, "", spare)
+        drop_failed_drafts(tx, at, name)
+        db.execute("INSERT OR IGNORE INTO dataset_shortage VALUES (?)", (name,))
+    sweep_partitions(tx, SweepPartitions(command.at))

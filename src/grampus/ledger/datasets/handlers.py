@@ -19,10 +19,10 @@ from grampus.ledger.datasets.commands import (
     RecordDatasetRead,
     RestoreDataset,
     RestorePartitions,
-    StoreRecords,
+    SweepPartitions,
 )
 from grampus.ledger.datasets.expiry import read_expired
-from grampus.ledger.datasets.records import store_records
+from grampus.ledger.datasets.partition_sweep import sweep_partitions
 from grampus.ledger.runs.apply.datasets.partition_commits import go_back
 from grampus.ledger.runs.apply.datasets.publishing import drop_failed_drafts
 from grampus.ledger.runs.apply.datasets.undoing import update_undone
@@ -50,7 +50,6 @@ from grampus.ledger.runs.dataset_rows import (
 )
 from grampus.ledger.runs.earlier_versions import is_run_guarded
 from grampus.ledger.runs.partition_rows import as_json, read_shape
-from grampus.ledger.subject import Subject
 from grampus.ledger.succeeded_ticks.tick_links import outdate_users_of_reloads
 
 #: `put` refuses to create more datasets than this.
@@ -258,6 +257,7 @@ def delete_dataset(tx: RunTransaction, command: DeleteDataset) -> int | Refusal:
     drop_failed_drafts(tx, command.at, name)
     update_undone(tx, name)
     warn_holders(tx, name, command.sender, "somebody deleted")
+    sweep_partitions(tx, SweepPartitions(command.at))
     return deleted
 
 
@@ -275,16 +275,4 @@ def record_read(tx: RunTransaction, command: RecordDatasetRead) -> None:
 def expire_versions(tx: RunTransaction, command: ExpireVersions) -> None:
     expired = read_expired(tx.db, tx.find_graph, command.name, command.trial, command.at)
     delete_versions(tx, command.at, command.name, command.trial, expired[:MAX_EXPIRED])
-
-
-DATASETS = Subject(
-    commands={
-        OfferChange: offer_change,
-        PutDataset: put_dataset,
-        RestoreDataset: restore_dataset,
-        DeleteDataset: delete_dataset,
-        RecordDatasetRead: record_read,
-        ExpireVersions: expire_versions,
-        StoreRecords: store_records,
-    },
-)
+    sweep_partitions(tx, SweepPartitions(command.at))

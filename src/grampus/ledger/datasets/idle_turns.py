@@ -9,7 +9,6 @@ from grampus.ledger.runs.dataset_flow.ordering import FindGraph
 from grampus.ledger.runs.dataset_flow.turns import Turns, held_by
 from grampus.ledger.runs.dataset_rows import read_writer, trial_of
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.subject import Subject
 from grampus.storage.sqlite import Database
 
 #: How long a run without a `timeout` keeps a turn that it doesn't use while others wait, in ms.
@@ -67,6 +66,3 @@ def expire_turns(tx: RunTransaction, command: ExpireTurns) -> None:
     for run, why in _find_overdue(tx.db, tx.find_graph, command.at).items():
         changed |= give_way(tx, run, why)
     update_queues(tx, command.at, changed)
-
-
-IDLE_TURNS = Subject(commands={ExpireTurns: expire_turns})

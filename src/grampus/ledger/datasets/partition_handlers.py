@@ -6,16 +6,12 @@ from grampus.domain.datasets.partition_names import position_of, select
 from grampus.domain.datasets.partition_states import ABSENT
 from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
 from grampus.ledger.datasets.commands import (
-    DeleteDataset,
     DeletePartitions,
-    ExpireEarly,
-    ExpireVersions,
     OfferChange,
     OfferPartitions,
     PutPartitions,
     RestorePartitions,
     StagePartitions,
-    SweepPartitions,
 )
 from grampus.ledger.datasets.handlers import (
     Added,
@@ -27,7 +23,6 @@ from grampus.ledger.datasets.handlers import (
     refuse_new_dataset,
     trial_of_sender,
 )
-from grampus.ledger.datasets.partition_sweep import sweep_partitions
 from grampus.ledger.runs.apply.datasets.partition_commits import (
     Commit,
     add_partitions,
@@ -51,7 +46,6 @@ from grampus.ledger.runs.partition_rows import (
     read_shape,
 )
 from grampus.ledger.runs.story import listed
-from grampus.ledger.subject import Subject, after
 
 #: How many changes the unfinished uploads to one dataset can have together.
 MAX_STAGED = 200_000
@@ -172,23 +166,3 @@ def _put(
     source = source._replace(run=run, workflow=workflow)
     parts = None if commit.converts else commit.changes
     return put_version(tx, command, lambda _: add_partitions(tx, commit, source), parts)
-
-
-def begin_sweep(
-    tx: RunTransaction, command: ExpireVersions | ExpireEarly | DeleteDataset, answer: object
-) -> None:
-    if not isinstance(answer, Refusal):
-        sweep_partitions(tx, SweepPartitions(command.at))
-
-
-PARTITIONED_VERSIONS = Subject(
-    commands={
-        StagePartitions: stage_partitions,
-        OfferPartitions: offer_partitions,
-        PutPartitions: put_partitions,
-        DeletePartitions: delete_partitions,
-        RestorePartitions: restore_partitions,
-        SweepPartitions: sweep_partitions,
-    },
-    wraps=[after(begin_sweep, ExpireVersions, ExpireEarly, DeleteDataset)],
-)

@@ -13,14 +13,6 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from grampus.ids import BACKFILL_PREFIX
-from grampus.ledger.backfills.commands import (
-    StartBackfill,
-    StartRepair,
-    StartReverseBackfill,
-    SteerBackfill,
-)
-from grampus.ledger.backfills.repair_commands import BeginRepair
-from grampus.ledger.dependents.commands import RepairOutdated, WithDependents
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.runs.apply.datasets.trial_effects import record_cause
 from grampus.ledger.runs.apply.datasets.trials import (
@@ -28,12 +20,10 @@ from grampus.ledger.runs.apply.datasets.trials import (
     find_written,
     trial_of_actor,
 )
-from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.commands import Refusal, Retain, RetryRun
+from grampus.ledger.runs.apply.transaction import Handler, RunTransaction
+from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.events import RunRetried, RunSubmitted
-from grampus.ledger.runs.flow_commands import SubmitPart
-from grampus.ledger.subject import Handler, Handlers, Subject, after, around
 
 #: `again` changes when the failed ticks of a backfill are retried.
 _BACKFILLS = """
@@ -46,7 +36,8 @@ WHERE n.schedule = ? AND d.revision = ? ORDER BY n.name
 
 
 def guard_real_data(handler: Handler, tx: RunTransaction, command: Any) -> object:
-    """Undoes the command afterward, because only its handler knows what it starts."""
+    """Calls `handler`, and undoes the command afterward if it is refused, because only its handler
+    knows what it starts."""
     events, backfills = len(tx.batch.events), set(tx.db.query(_BACKFILLS))
     if not trial_of_actor(tx):
         answer = handler(tx, command)
@@ -89,35 +80,16 @@ def _real_reruns(tx: RunTransaction, events: Iterable[object]) -> Iterator[tuple
                 yield event.workflow, event.version, has_tick
 
 
-def guard_dependents(handlers: Handlers, tx: RunTransaction, command: WithDependents) -> object:
-    return guard_real_data(handlers[WithDependents], tx, command)
+def mark_follower(tx: RunTransaction, command: FireFollower) -> None:
+    """Passes the mark of the followed run on to the run that `command` has created."""
+    sql = "SELECT run FROM tick WHERE workflow = ? AND tick = ?"
+    followed = tx.db.value(_FOLLOWED_RUN, (command.schedule, command.revision))
+    record_cause(tx, tx.db.value(sql, (command.schedule, command.tick)), followed or "")
 
 
-def mark_follower(tx: RunTransaction, command: FireFollower, answer: object) -> None:
-    if answer == "run":
-        sql = "SELECT run FROM tick WHERE workflow = ? AND tick = ?"
-        followed = tx.db.value(_FOLLOWED_RUN, (command.schedule, command.revision))
-        record_cause(tx, tx.db.value(sql, (command.schedule, command.tick)), followed or "")
-
-
-def forget_marks(tx: RunTransaction, command: Retain, answer: object) -> None:
+def forget_marks(tx: RunTransaction) -> None:
     """Deletes the marks of deleted backfills."""
     tx.db.execute(
         f"DELETE FROM trial_effect WHERE id GLOB '{BACKFILL_PREFIX}*'"
         " AND NOT EXISTS (SELECT 1 FROM backfill b WHERE b.id = trial_effect.id)"
     )
-
-
-_REPEATING = (
-    RetryRun, StartBackfill, StartReverseBackfill, StartRepair, SteerBackfill, RepairOutdated,
-    BeginRepair, SubmitPart,
-)  # fmt: skip
-TRIAL_GUARD = Subject(
-    wraps=[
-        around(guard_real_data, *_REPEATING),
-        after(mark_follower, FireFollower),
-        after(forget_marks, Retain),
-    ],
-)
-#: That command starts the backfills of the dependents without their handlers.
-TRIAL_GUARD_OF_DEPENDENTS = Subject(extends={WithDependents: guard_dependents})

@@ -39,7 +39,6 @@ from grampus.ledger.runs.events import (
 )
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.story import listed
-from grampus.ledger.subject import Subject, on_events
 
 #: After one of these, a run may have finished writing, or have nothing to do but wait.
 _PROGRESS = frozenset(
@@ -328,6 +327,3 @@ def queue_after_period(tx: RunTransaction, at: int, run: str) -> None:
     if read_run(tx, run) is not None:
         for row, _ in _family(tx, run):
             _update_queue(tx, at, Turns(tx.db, tx.find_graph), row.id)
-
-
-TURNS = Subject(wraps=[on_events(pass_turns)])

@@ -14,7 +14,6 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.dataset_rows import VersionKey, latest_key
 from grampus.ledger.runs.partition_rows import read_content_ids, read_depth
-from grampus.ledger.subject import Subject
 from grampus.ledger.succeeded_ticks.tick_links import outdate_users_of_reloads
 
 
@@ -53,6 +52,3 @@ def _undo_partitions(
     add_partitions(tx, commit, source)
     sql = "UPDATE dataset_write SET is_undone = 1 WHERE name = ? AND version = ?"
     db.executemany(sql, [(name, version) for version in sorted(own.own)])
-
-
-UNDO = Subject(commands={UndoWrites: undo_writes})

@@ -6,14 +6,12 @@ from grampus.domain.run import FINAL_RUN, RunState
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.backfills.commands import FireBackfill
 from grampus.ledger.backfills.observe import follow_run
-from grampus.ledger.commands import Refusal
 from grampus.ledger.date_states import rows
 from grampus.ledger.dates.commands import AcceptTicks
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dag_rows import NEVER_RESUMED
 from grampus.ledger.runs.events import RunFinished, RunRetried, RunSubmitted, TickDone
 from grampus.ledger.runs.gone_rows import GONE
-from grampus.ledger.subject import Subject, after, on_events
 from grampus.ledger.succeeded_ticks.apply import RunTick, record_ticks
 
 #: How the reasons begin for which a schedule's own `overlap` or `missed` leaves a tick out.
@@ -101,9 +99,9 @@ def _kind_of(event: TickDone) -> rows.Kind:
     return "excluded" if event.reason.startswith(_BY_CHOICE) else "missed"
 
 
-def record_failed_start(tx: RunTransaction, command: FireBackfill, answer: object) -> None:
+def record_failed_start(tx: RunTransaction, command: FireBackfill) -> None:
     """A backfill has asked for this date, but can't create its run."""
-    if answer == "failed" and command.tick is not None:
+    if command.tick is not None:
         schedule, reason = tx.db.one(
             "SELECT schedule, reason FROM backfill JOIN backfill_tick ON backfill = id"
             " WHERE id = ? AND tick = ?",
@@ -114,21 +112,10 @@ def record_failed_start(tx: RunTransaction, command: FireBackfill, answer: objec
         rows.add_without_run(tx.db, command.at, schedule, (command.tick,) * 2, kind, reason)
 
 
-def close_accepted(tx: RunTransaction, command: AcceptTicks, answer: object) -> None:
+def close_accepted(tx: RunTransaction, command: AcceptTicks) -> None:
     """This includes dates that the schedule no longer plans, and runs by hand."""
-    if not isinstance(answer, Refusal):
-        tx.db.execute(
-            "DELETE FROM open_date WHERE schedule IN (?, ?) AND tick >= ? AND last <= ?"
-            " AND kind NOT IN ('active', 'follows')",
-            (command.name, workflow_of(command.name), command.first, command.last),
-        )
-
-
-SUCCEEDED_TICKS = Subject(wraps=[on_events(record_succeeded_ticks)])
-OPEN_DATES = Subject(
-    wraps=[
-        on_events(record_ticks_without_run),
-        after(record_failed_start, FireBackfill),
-        after(close_accepted, AcceptTicks),
-    ],
-)
+    tx.db.execute(
+        "DELETE FROM open_date WHERE schedule IN (?, ?) AND tick >= ? AND last <= ?"
+        " AND kind NOT IN ('active', 'follows')",
+        (command.name, workflow_of(command.name), command.first, command.last),
+    )

@@ -10,7 +10,6 @@ from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import DeleteWorkflow
 from grampus.ledger.runs.events import WorkflowApplied
-from grampus.ledger.subject import Handler, Handlers
 from grampus.ledger.succeeded_ticks.forgetting import forget_dates
 
 #: Hidden dates last at least this long, and while a rollback can reach them or a run is left.
@@ -27,14 +26,14 @@ SELECT heir FROM former_name WHERE name = ?1 AND version = (
 """
 
 
-def prune(handlers: Handlers, tx: RunTransaction, at: int, name: str, source: str) -> object:
+def prune(tx: RunTransaction, at: int, name: str, source: str) -> object:
     """Deletes a workflow, but keeps its dates. Answers like `DeleteWorkflow`."""
     tx.db.execute(
         "INSERT INTO pruned_workflow SELECT w.name, w.version, ?2, coalesce(s.number, 0), ?3"
         " FROM workflow w LEFT JOIN source s ON s.name = ?2 WHERE w.name = ?1",
         (name, source, at),
     )
-    answer = handlers[DeleteWorkflow](tx, DeleteWorkflow(at, name))
+    answer = tx.apply(DeleteWorkflow(at, name))
     if isinstance(answer, Refusal):
         reveal(tx, name)
     for (expired,) in tx.db.query(_EXPIRED, (at - HIDDEN_MS,)):
@@ -62,9 +61,10 @@ def forget_hidden(tx: RunTransaction, name: str) -> bool:
     return row is not None
 
 
-def delete_hidden(handler: Handler, tx: RunTransaction, command: DeleteWorkflow) -> object:
-    is_deleted = tx.db.value("SELECT deleted FROM workflow WHERE name = ?", (command.name,))
-    return "deleted" if is_deleted and forget_hidden(tx, command.name) else handler(tx, command)
+def delete_hidden(tx: RunTransaction, name: str) -> bool:
+    """Deleting a pruned workflow forgets its dates. Returns False for any other workflow."""
+    is_deleted = tx.db.value("SELECT deleted FROM workflow WHERE name = ?", (name,))
+    return bool(is_deleted) and forget_hidden(tx, name)
 
 
 def begin_without_dates(tx: RunTransaction, events: list[object]) -> None:

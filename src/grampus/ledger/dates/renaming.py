@@ -18,7 +18,6 @@ from grampus.ledger.runs.commands import (
 )
 from grampus.ledger.runs.former_names import with_workflow
 from grampus.ledger.runs.graph_cache import read_definition
-from grampus.ledger.subject import Handlers
 from grampus.ledger.succeeded_ticks.apply import last_deletion
 
 _SCHEDULES = """
@@ -52,16 +51,16 @@ def live_version(tx: RunTransaction, name: str) -> int:
     return tx.db.value(sql, (name,)) or 0
 
 
-def apply_renamed(handlers: Handlers, tx: RunTransaction, command: ApplyWorkflow2) -> object:
+def apply_renamed(tx: RunTransaction, command: ApplyWorkflow2) -> object:
     old, new = find_old_name(tx, command), command.name
     if old and (obstacle := find_obstacle(tx, old)):
         return Refusal("conflict", obstacle)
     is_new = bool(old) and not live_version(tx, new)
-    answer = handlers[ApplyWorkflow2](tx, command)
+    answer = tx.handle(ApplyWorkflow2, command)
     if not old or isinstance(answer, Refusal):
         return answer
     if live_version(tx, old) or pruned_by(tx, old) is not None:
-        rename(handlers, tx, command.at, old, new, is_new=is_new)
+        rename(tx, command.at, old, new, is_new=is_new)
     else:
         set_note(tx, new, f"`renamed_from` moves no dates, because there is no workflow {old}")
     return answer
@@ -79,9 +78,7 @@ def find_obstacle(tx: RunTransaction, old: str) -> str:
     return ""
 
 
-def rename(
-    handlers: Handlers, tx: RunTransaction, at: int, old: str, new: str, *, is_new: bool
-) -> None:
+def rename(tx: RunTransaction, at: int, old: str, new: str, *, is_new: bool) -> None:
     """Call it once `new` is published. Unless it `is_new`, it keeps its own pauses and ticks."""
     moved = [count_dates(tx, old) or "no dates"]
     if tx.db.value("SELECT has_failed FROM newest_date WHERE workflow = ?", (old,)):
@@ -93,12 +90,12 @@ def rename(
         if _continue_schedules(tx, at, old, new) or is_paused:
             moved.append("its pause")
         if is_paused:
-            handlers[PauseWorkflow](tx, PauseWorkflow(at, new, paused=True))
+            tx.apply(PauseWorkflow(at, new, paused=True))
             set_end(tx, at, "workflow", new, read_pause(tx, "workflow", old) or Pause())
     move_dates(tx, at, old, new)
     hand_over_pins(tx, old, new, is_new=is_new)
     _record_name(tx, old, new)
-    handlers[DeleteWorkflow](tx, DeleteWorkflow(at, old))
+    tx.apply(DeleteWorkflow(at, old))
     set_note(tx, new, f"takes over from {old}: {', '.join(moved)}")
 
 

@@ -19,13 +19,10 @@ from grampus.ledger.runs.apply.runs import find_repeated
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import RetryRun
 from grampus.ledger.runs.flow_commands import SubmitPart
-from grampus.ledger.subject import Handlers, Subject
 from grampus.ledger.windows.commands import WithWindows
 
 
-def apply_with_dependents(
-    handlers: Handlers, tx: RunTransaction, command: WithDependents
-) -> object:
+def apply_with_dependents(tx: RunTransaction, command: WithDependents) -> object:
     inner = command.command
     answer: object = None
     match inner.command if isinstance(inner, WithWindows) else inner:
@@ -43,7 +40,7 @@ def apply_with_dependents(
         tx, [start for start, _ in command.backfills], len(command.backfills)
     ):
         return refusal
-    answer = handlers[type(inner)](tx, inner)
+    answer = tx.apply(inner)
     if isinstance(answer, Refusal):
         return answer
     for start, ticks in command.backfills:
@@ -87,7 +84,3 @@ def _start_listed(
             for t in ticks
         ],
     )
-
-
-DEPENDENTS = Subject(contains={WithDependents: apply_with_dependents})
-OUTDATED = Subject(commands={RepairOutdated: repair_outdated})

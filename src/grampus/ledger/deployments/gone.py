@@ -11,12 +11,10 @@ from collections.abc import Collection, Sequence
 from msgspec import UNSET
 
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
-from grampus.ledger.commands import Refusal
 from grampus.ledger.deployments.commands import Deployment, Published
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import DeleteWorkflow, PauseSchedule
 from grampus.ledger.runs.gone_rows import GONE
-from grampus.ledger.subject import Handlers, Subject, after
 
 _PAUSES = """
 SELECT workflow, paused, paused_by FROM schedule
@@ -32,9 +30,7 @@ def list_gone(tx: RunTransaction, names: Collection[str]) -> list[str]:
     return [name for (name,) in rows if name in names]
 
 
-def leave(
-    handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployment, names: Sequence[str]
-) -> bool:
+def leave(tx: RunTransaction, at: int, deployment: Deployment, names: Sequence[str]) -> bool:
     """`names` are no longer declared. Returns True if any of them wasn't gone before."""
     if deployment.prune or not deployment.source:
         return False
@@ -44,11 +40,10 @@ def leave(
         for name in names
         if not (_is_skipped(deployment, name) or tx.db.one(is_service, (name,)))
     ]
-    return any([_mark(handlers, tx, at, name) for name in leaving])
+    return any([_mark(tx, at, name) for name in leaving])
 
 
 def settle_members(
-    handlers: Handlers,
     tx: RunTransaction,
     at: int,
     deployment: Deployment,
@@ -61,18 +56,18 @@ def settle_members(
         if isinstance(result, str):
             continue
         if member.name in gone:
-            if _mark(handlers, tx, at, member.name):
+            if _mark(tx, at, member.name):
                 result.changes.append(_GONE_AGAIN)
         elif member.name in away:
-            result.changes.extend(bring_back(handlers, tx, at, member.name))
+            result.changes.extend(bring_back(tx, at, member.name))
 
 
-def bring_back(handlers: Handlers, tx: RunTransaction, at: int, name: str) -> list[str]:
+def bring_back(tx: RunTransaction, at: int, name: str) -> list[str]:
     """Returns notes for the user."""
     tx.db.execute("DELETE FROM gone_workflow WHERE workflow = ?", (name,))
     paused = [each for each, _, by in tx.db.query(_PAUSES, name_range(name)) if by == GONE]
     for schedule in paused:
-        handlers[PauseSchedule](tx, PauseSchedule(at, schedule, False, ""))
+        tx.apply(PauseSchedule(at, schedule, False, ""))
     return [f"schedule {each} resumes, because it is declared again" for each in paused]
 
 
@@ -92,28 +87,22 @@ def _is_skipped(deployment: Deployment, name: str) -> bool:
     return deployment.skipped is not UNSET and name in deployment.skipped
 
 
-def _mark(handlers: Handlers, tx: RunTransaction, at: int, name: str) -> bool:
+def _mark(tx: RunTransaction, at: int, name: str) -> bool:
     """Returns False if it was gone already."""
     if not tx.db.query("INSERT OR IGNORE INTO gone_workflow VALUES (?) RETURNING 1", (name,)):
         return False
     for schedule, is_paused, _ in tx.db.query(_PAUSES, name_range(name)):
         if not is_paused:
-            handlers[PauseSchedule](tx, PauseSchedule(at, schedule, True, GONE))
+            tx.apply(PauseSchedule(at, schedule, True, GONE))
     return True
 
 
-def take_over_pause(tx: RunTransaction, command: PauseSchedule, answer: object) -> None:
+def take_over_pause(tx: RunTransaction, command: PauseSchedule) -> None:
     """Whoever pauses such a schedule again wants it paused after its return too."""
     if command.paused:
         sql = "UPDATE schedule SET paused_by = ? WHERE workflow = ? AND paused_by = ?"
         tx.db.execute(sql, (command.by, command.workflow, GONE))
 
 
-def forget_gone(tx: RunTransaction, command: DeleteWorkflow, answer: object) -> None:
-    if not isinstance(answer, Refusal):
-        tx.db.execute("DELETE FROM gone_workflow WHERE workflow = ?", (command.name,))
-
-
-GONE_WORKFLOWS = Subject(
-    wraps=[after(take_over_pause, PauseSchedule), after(forget_gone, DeleteWorkflow)],
-)
+def forget_gone(tx: RunTransaction, command: DeleteWorkflow) -> None:
+    tx.db.execute("DELETE FROM gone_workflow WHERE workflow = ?", (command.name,))

@@ -6,7 +6,7 @@ deployments at once cannot both act on the same earlier state.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -26,18 +26,17 @@ from grampus.ledger.deployments.commands import (
     Outcome,
     Published,
     RecordFileChanges,
-    RecordOrigin,
-    RollBackWorkflow,
 )
 from grampus.ledger.deployments.dataset_owners import DatasetOwners
 from grampus.ledger.deployments.gone import describe, leave, list_gone, settle_members
 from grampus.ledger.deployments.kept_dates import KeptDates
+from grampus.ledger.deployments.members import apply_member
+from grampus.ledger.publishing.commands import Member
 from grampus.ledger.publishing.handlers import apply_members, take_parts
 from grampus.ledger.runs.apply.rows.pause_rows import Pause, set_end
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import DeleteWorkflow, PauseWorkflow
 from grampus.ledger.services.commands import ApplyService, DeleteService
-from grampus.ledger.subject import Handler, Handlers, Subject, after
 
 _DECODER = msgspec.msgpack.Decoder(Deployment)
 #: The versions that need a row of `file_changes` come with the same request.
@@ -49,13 +48,13 @@ WHERE w.name = ? AND w.deleted = 0
 """
 
 
-def deploy(handlers: Handlers, tx: RunTransaction, command: Deploy) -> object:
+def deploy(tx: RunTransaction, command: Deploy) -> object:
     data = take_parts(tx, command.at, command.id, command.staged, command.data)
     if isinstance(data, Refusal):
         return data
     deployment = _DECODER.decode(data)
     with tx.savepoint() as undo:
-        outcome = _apply(handlers, tx, command.at, deployment)
+        outcome = _apply(tx, command.at, deployment)
         is_refused = bool(outcome.refusals) or any(isinstance(m, str) for m in outcome.members)
         if command.dry_run or is_refused:
             undo()
@@ -64,7 +63,7 @@ def deploy(handlers: Handlers, tx: RunTransaction, command: Deploy) -> object:
     return msgspec.to_builtins(outcome)
 
 
-def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployment) -> Outcome:
+def _apply(tx: RunTransaction, at: int, deployment: Deployment) -> Outcome:
     db, source = tx.db, deployment.source
     sql = "SELECT workflow FROM source_member WHERE source = ? ORDER BY workflow"
     before = [name for (name,) in db.query(sql, (source,))]
@@ -83,16 +82,16 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
         return Outcome([], [], dates.refusals)
     gone = [name for name in gone if name not in dates.renamed]
     if deployment.restores is not UNSET:
-        return _roll_back(handlers, tx, at, deployment, last, gone, dates)
+        return _roll_back(tx, at, deployment, last, gone, dates)
     replaced = history.read_members(db, declared.union(before, dates.renamed))
     were_gone = list_gone(tx, replaced)
-    found = list(settings.set_pools(handlers, tx, deployment))
-    members = _check_datasets(tx, deployment, _publish(handlers, tx, at, deployment))
-    dates.finish(handlers, at, members)
-    settle_members(handlers, tx, at, deployment, members)
-    has_left = leave(handlers, tx, at, deployment, gone)
-    found += settings.set_rates(handlers, tx, deployment)
-    found += settings.set_rules(handlers, tx, at, deployment)
+    found = list(settings.set_pools(tx, deployment))
+    members = _check_datasets(tx, deployment, _publish(tx, at, deployment, {}))
+    dates.finish(at, members)
+    settle_members(tx, at, deployment, members)
+    has_left = leave(tx, at, deployment, gone)
+    found += settings.set_rates(tx, deployment)
+    found += settings.set_rules(tx, at, deployment)
     refusals = [each.reason for each in found if isinstance(each, Refusal)]
     others = [each for each in found if isinstance(each, Changed)]
     if not deployment.is_admin:
@@ -116,8 +115,8 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
         if not deployment.confirmed:
             refusals += guards.check_unused(staying(), gone)
     others += dates.describe_renamed()
-    others += _prune(handlers, tx, at, deployment, gone)
-    others += settings.prune_pools(handlers, tx, at, deployment)
+    others += _prune(tx, at, deployment, gone)
+    others += settings.prune_pools(tx, at, deployment)
     changes_members = has_left or any(each.created or each.changes for each in published)
     has_changed = changes_members or any(each.change not in ("same", "gone") for each in others)
     if has_changed:
@@ -157,7 +156,6 @@ def _remember(
 
 
 def _roll_back(
-    handlers: Handlers,
     tx: RunTransaction,
     at: int,
     deployment: Deployment,
@@ -169,13 +167,13 @@ def _roll_back(
     if deployment.after != last.number:
         reason = f"{source} was deployed or rolled back meanwhile: check what is running now"
         return Outcome([], [], [reason])
-    members = _restore(handlers, tx, at, deployment, dates)
+    members = _restore(tx, at, deployment, dates)
     others = list(dates.describe_renamed())
     for name in added:
         if tx.db.one("SELECT 1 FROM alert_rule WHERE channel = ? LIMIT 1", (RUN_CHANNEL + name,)):
             others.append(Changed("workflow", name, "gone", "it stays: an alert rule runs it"))
         else:
-            others += _prune(handlers, tx, at, deployment, [name])
+            others += _prune(tx, at, deployment, [name])
     history.forget_newest(tx.db, source)
     tx.db.execute(
         "UPDATE source SET number = number + 1, commit_id = ?, committed_at = ?, earlier = ''"
@@ -186,7 +184,7 @@ def _roll_back(
 
 
 def _restore(
-    handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployment, dates: KeptDates
+    tx: RunTransaction, at: int, deployment: Deployment, dates: KeptDates
 ) -> list[Published | str]:
     state = history.read_newest(tx.db, deployment.source)
     earlier = state.members if state else {}
@@ -196,22 +194,17 @@ def _restore(
         for each in deployment.members
         if isinstance(each, ApplyService) and each.name in earlier
     }
-
-    def apply_planned(tx: RunTransaction, command: ApplyService) -> object:
-        planned = plans[command.name][0] if command.name in plans else command
-        return handlers[ApplyService](tx, planned)
-
-    results = _publish({**handlers, ApplyService: apply_planned}, tx, at, deployment)
-    dates.finish(handlers, at, results)
+    results = _publish(tx, at, deployment, {name: plan[0] for name, plan in plans.items()})
+    dates.finish(at, results)
     were_gone = history.read_gone(tx.db, deployment.source)
-    settle_members(handlers, tx, at, deployment, results, were_gone)
+    settle_members(tx, at, deployment, results, were_gone)
     replaced |= history.read_members(tx.db, dates.renamed.values())  # Their pauses have moved.
     for member, result in zip(deployment.members, results, strict=True):
         if isinstance(result, Published) and (name := member.name) in earlier:
             result.changes.extend(plans[name][1] if name in plans else ())
             result.changes.extend(
                 restoring.restore_pauses(
-                    handlers, tx, at, name, earlier[name], replaced.get(name), deployment.by
+                    tx, at, name, earlier[name], replaced.get(name), deployment.by
                 )
             )
             if (owner := earlier[name].source) != deployment.source:
@@ -220,13 +213,15 @@ def _restore(
 
 
 def _publish(
-    handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployment
+    tx: RunTransaction, at: int, deployment: Deployment, planned: Mapping[str, ApplyService]
 ) -> list[Published | str]:
+    """`planned` has commands that take the place of those of some services."""
     source = deployment.source
     states = [tx.db.one(_STATE, (each.name,)) or (None,) * 4 for each in deployment.members]
-    careful = dict(handlers)
-    careful[ApplyService] = partial(_apply_service, handlers[ApplyService])
-    answers = apply_members(careful, tx, deployment.members)
+    members = [
+        planned.get(x.name, x) if isinstance(x, ApplyService) else x for x in deployment.members
+    ]
+    answers = apply_members(tx, members, _apply_if_changed)
     results: list[Published | str] = []
     for member, file, state, answer in zip(
         deployment.members, deployment.files, states, answers, strict=True
@@ -245,7 +240,7 @@ def _publish(
         if source and before is not None and owner != source:
             changes.append(f"taken over from {owner}" if owner else f"joins {source}")
         if source and is_paused:
-            handlers[PauseWorkflow](tx, PauseWorkflow(at, name, paused=False))
+            tx.apply(PauseWorkflow(at, name, paused=False))
             changes.append("resumed, because it is declared again")
         tx.db.execute(
             "INSERT OR REPLACE INTO source_member (workflow, source, file, paused)"
@@ -280,21 +275,21 @@ def _replicas(tx: RunTransaction, name: str) -> int | None:
     return count
 
 
-def _apply_service(handler: Handler, tx: RunTransaction, command: ApplyService) -> object:
+def _apply_if_changed(tx: RunTransaction, command: Member) -> object:
     """Applying a service starts it if it is stopped, and tries a rejected version again. A
     deployment does so only if the service has changed, because it applies all services."""
     sql = "SELECT stopped OR rejected IS NOT NULL FROM service WHERE name = ?"
-    if not tx.db.value(sql, (command.name,)):
-        return handler(tx, command)
+    if not (isinstance(command, ApplyService) and tx.db.value(sql, (command.name,))):
+        return apply_member(tx, command)
     with tx.savepoint() as undo:
-        answer: Any = handler(tx, command)
+        answer: Any = apply_member(tx, command)
         if not isinstance(answer, Refusal) and not answer[1]:
             undo()
     return answer
 
 
 def _prune(
-    handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployment, gone: Sequence[str]
+    tx: RunTransaction, at: int, deployment: Deployment, gone: Sequence[str]
 ) -> Iterator[Changed]:
     for name in gone:
         is_service = _replicas(tx, name) is not None
@@ -302,9 +297,9 @@ def _prune(
             note = describe(tx, deployment, name)
             yield Changed("service" if is_service else "workflow", name, "gone", note)
         elif is_service:
-            handlers[DeleteService](tx, DeleteService(at, name, deployment.by))
+            tx.apply(DeleteService(at, name, deployment.by))
             yield Changed("service", name, "pruned")
-        elif not isinstance(pruning.prune(handlers, tx, at, name, deployment.source), Refusal):
+        elif not isinstance(pruning.prune(tx, at, name, deployment.source), Refusal):
             dates = pruning.count_dates(tx, name)
             note = (
                 dates and f"it gets its {dates} back if you deploy it again, or set `renamed_from`"
@@ -312,7 +307,7 @@ def _prune(
             yield Changed("workflow", name, "pruned", note)
         else:
             if not tx.db.value("SELECT paused FROM workflow WHERE name = ?", (name,)):
-                handlers[PauseWorkflow](tx, PauseWorkflow(at, name, paused=True))
+                tx.apply(PauseWorkflow(at, name, paused=True))
                 tx.db.execute("UPDATE source_member SET paused = 1 WHERE workflow = ?", (name,))
             set_end(tx, at, "workflow", name, Pause())  # It must not come back by itself.
             yield Changed("workflow", name, "paused", _why_not_pruned(tx, name))
@@ -337,14 +332,11 @@ def _audit(tx: RunTransaction, deployment: Deployment, others: Sequence[Changed]
             write(f"{each.name} ({each.kind} {each.change})", is_distinct=True)
 
 
-def forget_member(
-    tx: RunTransaction, command: DeleteWorkflow | DeleteService, answer: object
-) -> None:
-    if not isinstance(answer, Refusal):
-        tx.db.execute("DELETE FROM source_member WHERE workflow = ?", (command.name,))
+def forget_member(tx: RunTransaction, command: DeleteWorkflow | DeleteService) -> None:
+    tx.db.execute("DELETE FROM source_member WHERE workflow = ?", (command.name,))
 
 
-def forget_pause(tx: RunTransaction, command: PauseWorkflow, answer: object) -> None:
+def forget_pause(tx: RunTransaction, command: PauseWorkflow) -> None:
     """A deployment never undoes what a person has decided."""
     tx.db.execute("UPDATE source_member SET paused = 0 WHERE workflow = ?", (command.name,))
 
@@ -358,10 +350,3 @@ def record_file_changes(tx: RunTransaction, command: RecordFileChanges) -> str:
         (command.old_bundle, command.new_bundle, command.at, changes.changed, changes.removed),
     )
     return "recorded"
-
-
-SOURCES = Subject(
-    commands={RecordOrigin: origins.record_origin, RecordFileChanges: record_file_changes},
-    wraps=[after(forget_member, DeleteWorkflow, DeleteService), after(forget_pause, PauseWorkflow)],
-)
-DEPLOYMENTS = Subject(contains={Deploy: deploy, RollBackWorkflow: origins.roll_back_workflow})

@@ -11,7 +11,6 @@ from grampus.ledger.deployments.commands import RENAMED_TO, Changed, Deployment,
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.former_names import find_heir
 from grampus.ledger.services.commands import ApplyService
-from grampus.ledger.subject import Handlers
 
 
 class KeptDates:
@@ -56,14 +55,14 @@ class KeptDates:
         if live_version(tx, old):
             self.renamed[old] = new
 
-    def finish(self, handlers: Handlers, at: int, results: Sequence[Published | str]) -> None:
+    def finish(self, at: int, results: Sequence[Published | str]) -> None:
         """Adds to each result what has happened to its dates."""
         tx = self._tx
         if any(isinstance(each, str) for each in results):
             return
         for heir, name in self._undone.items():
             if not find_heir(tx.db, heir):  # Its own `renamed_from` may have done it.
-                rename(handlers, tx, at, heir, name, is_new=True)
+                rename(tx, at, heir, name, is_new=True)
         for member, result in zip(self._deployment.members, results, strict=True):
             if member.name in self._revealed and (dates := count_dates(tx, member.name)):
                 set_note(tx, member.name, f"gets back its {dates}")

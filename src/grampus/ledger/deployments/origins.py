@@ -8,9 +8,9 @@ from grampus.domain.definition.origin import Checkout
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dates.pruning import reveal
 from grampus.ledger.deployments.commands import RecordOrigin, RollBackWorkflow
+from grampus.ledger.deployments.members import apply_member
 from grampus.ledger.runs.apply.rows.callee_rows import restore_callees
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.subject import Handlers
 from grampus.ledger.succeeded_ticks.forgetting import is_hidden
 
 _COPIED = "source, file, commit_id, branch, author, message, committed_at, dirty"
@@ -43,12 +43,12 @@ def copy_origin(tx: RunTransaction, name: str, version: int, restored: int) -> N
     tx.db.execute(unknown, (name, version, restored))
 
 
-def roll_back_workflow(handlers: Handlers, tx: RunTransaction, command: RollBackWorkflow) -> object:
+def roll_back_workflow(tx: RunTransaction, command: RollBackWorkflow) -> object:
     name, restored = command.workflow, command.restored
     with tx.savepoint() as undo:
         if was_pruned := is_hidden(tx, name):
             reveal(tx, name)
-        answer: Any = handlers[type(command.member)](tx, command.member)
+        answer: Any = apply_member(tx, command.member)
         if was_pruned and isinstance(answer, Refusal):
             undo()
     if not isinstance(answer, Refusal) and answer[1]:

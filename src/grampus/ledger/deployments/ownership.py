@@ -1,11 +1,9 @@
 """Refuses to publish over a project's workflows, services and datasets from outside that project.
 
-It comes after deployments and rollbacks in `SUBJECTS`, so those apply their members without it.
+Deployments and rollbacks apply their members without it.
 """
 
 from __future__ import annotations
-
-from functools import partial
 
 import msgspec
 
@@ -14,21 +12,19 @@ from grampus.ledger.dates.renaming import find_old_name
 from grampus.ledger.deployments.commands import ApplyFromProject
 from grampus.ledger.deployments.dataset_owners import DatasetOwners
 from grampus.ledger.deployments.gone import bring_back
+from grampus.ledger.deployments.members import apply_member
 from grampus.ledger.publishing.commands import Member, PublishAll
 from grampus.ledger.publishing.handlers import publish_all
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.commands import ApplyWorkflow2
+from grampus.ledger.runs.commands import ApplyWorkflow
 from grampus.ledger.runs.former_names import find_heir
 from grampus.ledger.services.commands import ApplyService
-from grampus.ledger.subject import Handlers, Subject
 
-_GUARDED = (ApplyWorkflow2, ApplyService, ApplyFromProject)
 _DECODER = msgspec.msgpack.Decoder(list[Member | ApplyFromProject])
 _OWNER = "SELECT source, file FROM source_member WHERE workflow = ?"
 
 
 def apply_guarded(
-    handlers: Handlers,
     tx: RunTransaction,
     command: Member | ApplyFromProject,
     owners: DatasetOwners | None = None,
@@ -45,15 +41,21 @@ def apply_guarded(
     )
     if reason:
         return Refusal("conflict", reason)
-    answer = handlers[type(member)](tx, member)
+    answer = apply_member(tx, member)
     if project and not isinstance(answer, Refusal):
-        bring_back(handlers, tx, member.at, member.name)
+        bring_back(tx, member.at, member.name)
     return answer
 
 
-def publish_guarded(handlers: Handlers, tx: RunTransaction, command: PublishAll) -> object:
-    guarded = partial(apply_guarded, handlers, owners=DatasetOwners(tx))
-    return publish_all({**handlers, **dict.fromkeys(_GUARDED, guarded)}, tx, command, _DECODER)
+def publish_guarded(tx: RunTransaction, command: PublishAll) -> object:
+    owners = DatasetOwners(tx)
+
+    def apply(tx: RunTransaction, member: Member | ApplyFromProject) -> object:
+        if isinstance(member, ApplyWorkflow):
+            return apply_member(tx, member)
+        return apply_guarded(tx, member, owners)
+
+    return publish_all(tx, command, _DECODER, apply)
 
 
 def _check_name(tx: RunTransaction, member: Member, project: str, file: str) -> str:
@@ -99,13 +101,3 @@ def _check_stale_name(tx: RunTransaction, member: Member, project: str) -> str:
         " it. Update your checkout, or use `grampus run start FILE --trial`. To use the old name"
         " again, run `grampus deploy`"
     )
-
-
-OWNERSHIP = Subject(
-    contains={ApplyFromProject: apply_guarded},
-    extends={
-        PublishAll: publish_guarded,  # First, so that it gets the other two without the guard.
-        ApplyWorkflow2: apply_guarded,
-        ApplyService: apply_guarded,
-    },
-)

@@ -21,7 +21,6 @@ from grampus.ledger.runs.commands import (
 from grampus.ledger.services.commands import ApplyService, RestoreService, StopService
 from grampus.ledger.services.models import fill_in_version
 from grampus.ledger.services.withdrawn.targets import Rollback, keep_recording
-from grampus.ledger.subject import Handlers
 
 
 def plan_service(
@@ -56,7 +55,6 @@ def plan_service(
 
 
 def restore_pauses(
-    handlers: Handlers,
     tx: RunTransaction,
     at: int,
     name: str,
@@ -67,13 +65,13 @@ def restore_pauses(
     """Yields notes. Whatever still existed in `replaced` keeps its state, because a person may have
     changed that since."""
     if replaced is None and earlier.is_stopped:
-        handlers[StopService](tx, StopService(at, name, by))
+        tx.apply(StopService(at, name, by))
         yield "stopped, as it was before"
     if replaced is not None and replaced.is_stopped:
         if not tx.db.value("SELECT stopped FROM service WHERE name = ?", (name,)):
             yield "was stopped, and starts because it has changed"
     if replaced is None and earlier.is_paused:
-        handlers[PauseWorkflow](tx, PauseWorkflow(at, name, paused=True))
+        tx.apply(PauseWorkflow(at, name, paused=True))
         yield "paused, as it was before"
     for schedule, is_paused in read_schedules(tx.db, name).items():
         was_paused = earlier.schedules.get(schedule, is_paused)
@@ -81,7 +79,7 @@ def restore_pauses(
             continue
         # A renamed schedule has inherited its pause from the one that it replaces.
         if was_paused != is_paused and (was_paused or replaced is None):
-            handlers[PauseSchedule](tx, PauseSchedule(at, schedule, was_paused, by))
+            tx.apply(PauseSchedule(at, schedule, was_paused, by))
             yield f"schedule {schedule} is {'paused' if was_paused else 'active'}, as it was before"
 
 

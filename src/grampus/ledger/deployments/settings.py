@@ -12,10 +12,9 @@ from grampus.domain.scalars.rate import NO_RATE
 from grampus.ledger.alerts.commands import RemoveAlertRule
 from grampus.ledger.commands import Refusal
 from grampus.ledger.deployments.commands import Changed, Deployment
-from grampus.ledger.pools.commands import DeletePool, SetPool, SetPoolRate
+from grampus.ledger.pools.commands import DeletePool, SetPoolRate
 from grampus.ledger.runs.apply.pool_places import read_rate
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.subject import Handlers
 
 #: The rules that a source has declared before, and that no other source declares.
 _ONLY_OWN = """
@@ -25,19 +24,17 @@ AND NOT EXISTS (SELECT 1 FROM source_rule o WHERE o.rule = r.id AND o.source != 
 """
 
 
-def set_pools(
-    handlers: Handlers, tx: RunTransaction, deployment: Deployment
-) -> Iterator[Changed | Refusal]:
+def set_pools(tx: RunTransaction, deployment: Deployment) -> Iterator[Changed | Refusal]:
     """A rate excludes tasks with `batch`. So an old one goes here, before the workflows change,
     and `set_rates` adds a new one after them."""
     for pool in deployment.pools:
         before = tx.db.value("SELECT places FROM pool WHERE name = ?", (pool.name,))
         old_rate, rate = read_rate(tx, pool.name), (deployment.rates or {}).get(pool.name, "")
         if old_rate and not rate:
-            handlers[SetPoolRate](tx, SetPoolRate(pool.at, pool.name, pool.places, pool.by, ""))
+            tx.apply(SetPoolRate(pool.at, pool.name, pool.places, pool.by, ""))
         if (before, old_rate) == (pool.places, rate):
             yield Changed("pool", pool.name, "same")
-        elif isinstance(answer := handlers[SetPool](tx, pool), Refusal):
+        elif isinstance(answer := tx.apply(pool), Refusal):
             yield answer
         elif before is None:
             note = f"places: {pool.places}" + (f", rate: {rate}" if rate else "")
@@ -49,18 +46,16 @@ def set_pools(
             yield Changed("pool", pool.name, "changed", ", ".join(notes))
 
 
-def set_rates(handlers: Handlers, tx: RunTransaction, deployment: Deployment) -> Iterator[Refusal]:
+def set_rates(tx: RunTransaction, deployment: Deployment) -> Iterator[Refusal]:
     for pool in deployment.pools:
         rate = (deployment.rates or {}).get(pool.name)
         if rate and rate != read_rate(tx, pool.name):
             command = SetPoolRate(pool.at, pool.name, pool.places, pool.by, rate)
-            if isinstance(answer := handlers[SetPoolRate](tx, command), Refusal):
+            if isinstance(answer := tx.apply(command), Refusal):
                 yield answer
 
 
-def prune_pools(
-    handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployment
-) -> Iterator[Changed]:
+def prune_pools(tx: RunTransaction, at: int, deployment: Deployment) -> Iterator[Changed]:
     """Records which pools the source declares, and prunes those that no source declares any more.
     It comes after the pruning of workflows, because a pool stays while one of them uses it."""
     db, source = tx.db, deployment.source
@@ -77,22 +72,20 @@ def prune_pools(
             yield Changed("pool", name, "gone")
         elif not deployment.is_admin:
             yield Changed("pool", name, "gone", "it stays until an admin prunes it")
-        elif isinstance(handlers[DeletePool](tx, DeletePool(at, name, deployment.by)), Refusal):
+        elif isinstance(tx.apply(DeletePool(at, name, deployment.by)), Refusal):
             yield Changed("pool", name, "gone", "it stays, because workflows or runs still use it")
         else:
             yield Changed("pool", name, "pruned")
 
 
-def set_rules(
-    handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployment
-) -> Iterator[Changed | Refusal]:
+def set_rules(tx: RunTransaction, at: int, deployment: Deployment) -> Iterator[Changed | Refusal]:
     db, source = tx.db, deployment.source
     earlier = db.query(_ONLY_OWN, (source,))
     db.execute("DELETE FROM source_rule WHERE source = ?", (source,))
     own, declared = "INSERT OR IGNORE INTO source_rule (source, rule) VALUES (?, ?)", set[object]()
     for rule in deployment.rules:
         events = len(tx.batch.events)
-        answer = handlers[type(rule)](tx, rule)
+        answer = tx.apply(rule)
         if isinstance(answer, Refusal):
             yield answer
         elif isinstance(answer, int) and answer not in declared:
@@ -105,7 +98,7 @@ def set_rules(
             continue
         name = _describe(tx, id)
         if deployment.prune:
-            handlers[RemoveAlertRule](tx, RemoveAlertRule(at, id, deployment.by))
+            tx.apply(RemoveAlertRule(at, id, deployment.by))
         else:
             db.execute(own, (source, id))
         yield Changed("alert", name, "pruned" if deployment.prune else "gone")

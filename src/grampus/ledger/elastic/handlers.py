@@ -8,28 +8,25 @@ from grampus.ledger.elastic.commands import DeleteSessions, ForgetWorker, SetLea
 from grampus.ledger.elastic.queries import UNUSED_SESSION, ephemeral_name, has_vanished, read_drain
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.commands import DrainWorker, EndWorkerSession, LoseAttempts
+from grampus.ledger.runs.commands import DrainWorker, EndWorkerSession
 from grampus.ledger.runs.events import AttemptFinished
-from grampus.ledger.subject import Handlers, Subject, after, on_events
 
 #: How many groups keep the size of their workers.
 MAX_SIZES = 2_000
 
 
-def forget_worker(handlers: Handlers, tx: RunTransaction, command: ForgetWorker) -> str | Refusal:
+def forget_worker(tx: RunTransaction, command: ForgetWorker) -> str | Refusal:
     if not has_vanished(tx.db, command.name, command.registered):
         return Refusal("conflict", f"{command.name} is not an ephemeral worker that has vanished")
     sql = "SELECT id FROM session WHERE name = ? AND ended IS NULL"
     if (session := tx.db.value(sql, (command.name,))) is not None:
-        handlers[EndWorkerSession](
-            tx, EndWorkerSession(command.at, session, "its worker has vanished")
-        )
+        tx.apply(EndWorkerSession(command.at, session, "its worker has vanished"))
     _forget(tx, command.name)
     return "forgotten"
 
 
-def forget_after_leave(tx: RunTransaction, command: EndWorkerSession, answer: object) -> None:
-    if not isinstance(answer, Refusal) and (name := ephemeral_name(tx.db, command.session)):
+def forget_after_leave(tx: RunTransaction, command: EndWorkerSession) -> None:
+    if name := ephemeral_name(tx.db, command.session):
         _forget(tx, name)
 
 
@@ -75,30 +72,16 @@ def set_worker_size(tx: RunTransaction, command: SetWorkerSize) -> str:
     return "set"
 
 
-def set_leaving(handlers: Handlers, tx: RunTransaction, command: SetLeaving) -> bool:
+def set_leaving(tx: RunTransaction, command: SetLeaving) -> bool:
     drain = read_drain(tx.db, command.session)
     if drain is None or not drain.is_changed_by(command.leaving):
         return False
-    handlers[DrainWorker](tx, DrainWorker(command.at, drain.worker, command.leaving, drain.worker))
+    tx.apply(DrainWorker(command.at, drain.worker, command.leaving, drain.worker))
     sql = "UPDATE session SET leaving = ? WHERE id = ?"
     tx.db.execute(sql, (int(command.leaving), command.session))
     return True
 
 
-def remember_drain(tx: RunTransaction, command: DrainWorker, answer: object) -> None:
+def remember_drain(tx: RunTransaction, command: DrainWorker) -> None:
     """An admin's drain outlasts a restart, even if the worker was draining itself already."""
     tx.db.execute("UPDATE session SET leaving = 0 WHERE name = ? AND leaving", (command.name,))
-
-
-EPHEMERAL = Subject(
-    commands={
-        DeleteSessions: delete_sessions,
-        SetWorkerSize: set_worker_size,
-    },
-    wraps=[
-        on_events(warn_of_losses, LoseAttempts),
-        after(forget_after_leave, EndWorkerSession),
-        after(remember_drain, DrainWorker),
-    ],
-)
-LEAVING = Subject(contains={SetLeaving: set_leaving, ForgetWorker: forget_worker})

@@ -30,7 +30,6 @@ from grampus.ledger.experiments.element_params import trial_values
 from grampus.ledger.models.commands import AddModelVersion
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import AttemptFinished
-from grampus.ledger.subject import Handlers, Subject, after, on_events
 from grampus.storage.sqlite import Database
 
 #: An attempt without a summary doesn't become a row of its workflow's experiment.
@@ -42,9 +41,7 @@ WHERE session = ? AND n = ? AND EXISTS (
 """
 
 
-def change_experiments(
-    handlers: Handlers, tx: RunTransaction, command: ChangeExperiments
-) -> bool | Refusal:
+def change_experiments(tx: RunTransaction, command: ChangeExperiments) -> bool | Refusal:
     db, registry = tx.db, command.registry
     if command.change.n != (db.value("SELECT max(n) FROM experiment_change") or 0) + 1:
         return False
@@ -53,7 +50,7 @@ def change_experiments(
         if command.version != (newest or 0) + 1:
             return False
     if registry is not None:
-        answer = handlers[type(registry)](tx, registry)
+        answer = tx.apply(registry)
         if isinstance(answer, Refusal):
             return answer
     _insert(db, command.change)
@@ -117,7 +114,7 @@ def below(folder: str) -> tuple[str, str]:
     return f"{folder}/", f"{folder}0"
 
 
-def note_curves(tx: RunTransaction, command: ReportAttempt2, answer: object) -> None:
+def note_curves(tx: RunTransaction, command: ReportAttempt2) -> None:
     """Copies what describes an attempt with metrics, because its run will be deleted first."""
     summary, key = command.summary, (command.session, command.n)
     if summary is None or not (summary.metrics or summary.params):
@@ -189,17 +186,3 @@ def drop_curves(tx: RunTransaction, command: DropCurves) -> None:
     for session, n in command.attempts:
         tx.db.execute("DELETE FROM experiment_curve WHERE session = ? AND n = ?", (session, n))
         _set_blobs(tx.db, f"curve:{session}:{n}", ())
-
-
-CURVES = Subject(
-    commands={KeepCurves: keep_curves, DropCurves: drop_curves},
-    wraps=[after(note_curves, ReportAttempt2), on_events(note_interruptions)],
-)
-EXPERIMENTS = Subject(
-    commands={
-        FoldExperiments: fold_experiments,
-        PutArtifact: put_artifact,
-        DeleteArtifacts: delete_artifacts,
-    },
-    contains={ChangeExperiments: change_experiments},
-)

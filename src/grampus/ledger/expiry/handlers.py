@@ -11,7 +11,6 @@ from grampus.ledger.expiry.commands import (
     SetSnapshotAge,
 )
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.subject import Subject
 
 #: How long an alert isn't repeated, in ms. It exceeds the time between two stages of a warning.
 NOTICE_MS = 90 * 86_400_000
@@ -41,13 +40,3 @@ def publish_authority(tx: RunTransaction, command: PublishAuthority) -> None:
 
 def _set(tx: RunTransaction, key: str, value: int | bytes) -> None:
     tx.db.execute("INSERT OR REPLACE INTO meta (key, value) VALUES (?, ?)", (key, value))
-
-
-EXPIRIES = Subject(
-    commands={
-        ReportExpiry: report_expiry,
-        RecordSnapshot: record_snapshot,
-        SetSnapshotAge: set_snapshot_age,
-        PublishAuthority: publish_authority,
-    },
-)

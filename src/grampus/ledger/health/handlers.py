@@ -6,12 +6,12 @@ from grampus.domain.health.condition import Condition
 from grampus.domain.health.tracker import Notice, opening_notice
 from grampus.ledger.alerts.commands import RUN_CHANNEL, AddAlertRule
 from grampus.ledger.alerts.raising import find_channels, write_alert
+from grampus.ledger.alerts.rules import add_rule
 from grampus.ledger.alerts.subjects import INCIDENT, RESOLVED
 from grampus.ledger.health.commands import RecordConditions
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.events import Event
-from grampus.ledger.subject import Handler, Subject, around
 
 
 class ConditionsChanged(Event, frozen=True, tag="conditions.changed", kw_only=True):
@@ -43,8 +43,8 @@ def record_conditions(tx: RunTransaction, command: RecordConditions) -> str | Re
     return "recorded"
 
 
-def tell_new_channel(add_rule: Handler, tx: RunTransaction, command: AddAlertRule) -> object:
-    """Reports the open incidents to a channel that gets its first rule for `worker`."""
+def add_alert_rule(tx: RunTransaction, command: AddAlertRule) -> object:
+    """Adds a rule. A channel that gets its first one for `worker` is told the open incidents."""
     at, channel = command.at, command.channel
     was_told = channel in find_channels(tx, at, "worker", "")
     answer = add_rule(tx, command)
@@ -70,9 +70,3 @@ def _write(tx: RunTransaction, at: int, channel: str, notice: Notice) -> None:
     write_alert(
         tx, at, channel, "worker", workflow=notice.workflow, text=notice.text, subject=subject
     )
-
-
-CONDITIONS = Subject(
-    commands={RecordConditions: record_conditions},
-    wraps=[around(tell_new_channel, AddAlertRule)],
-)

@@ -7,7 +7,6 @@ from grampus.ledger.heartbeat_calls.commands import ReportHeartbeat
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.events import Event
-from grampus.ledger.subject import Subject
 
 #: Maximum length of an error, in characters.
 MAX_ERROR = 500
@@ -32,6 +31,3 @@ def report_heartbeat(tx: RunTransaction, command: ReportHeartbeat) -> str | Refu
         tx.db.execute("DELETE FROM heartbeat_failure WHERE connection = ?", (command.connection,))
     tx.emit(HeartbeatChanged, at=command.at, keep=False, connection=command.connection)
     return "told"
-
-
-HEARTBEATS = Subject(commands={ReportHeartbeat: report_heartbeat})

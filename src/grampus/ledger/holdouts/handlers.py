@@ -10,19 +10,13 @@ from grampus.domain.definition.workflow_pattern import best_pattern
 from grampus.ledger.access.rows import has_users
 from grampus.ledger.holdouts.commands import RecordScore, SubmitHoldoutRun
 from grampus.ledger.models.apply import add_score
-from grampus.ledger.models.commands import AddModelVersion, AddVersionWithHoldout
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import SubmitTrial
-from grampus.ledger.subject import Handlers, Subject
 from grampus.ledger.team_rows import author_patterns
 
 
-def add_version(handlers: Handlers, tx: RunTransaction, command: AddVersionWithHoldout) -> object:
-    return handlers[AddModelVersion](tx, command)
-
-
-def submit_run(handlers: Handlers, tx: RunTransaction, command: SubmitHoldoutRun) -> object:
-    answer = handlers[SubmitTrial](tx, command)
+def submit_run(tx: RunTransaction, command: SubmitHoldoutRun) -> object:
+    answer = tx.handle(SubmitTrial, command)
     if answer != "created":
         return answer
     # Otherwise, it would take the place of the training as the `last` run.
@@ -40,9 +34,3 @@ def submit_run(handlers: Handlers, tx: RunTransaction, command: SubmitHoldoutRun
 def record_score(tx: RunTransaction, command: RecordScore) -> str:
     add_score(tx, command.at, command.model, command.version, dict(command.metrics), command.note)
     return "done"
-
-
-HOLDOUTS = Subject(
-    commands={RecordScore: record_score},
-    contains={AddVersionWithHoldout: add_version, SubmitHoldoutRun: submit_run},
-)

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from grampus.ledger.commands import Refusal
 from grampus.ledger.homes.commands import PlaceHome
 from grampus.ledger.homes.queries import read_home
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.commands import DeleteWorkflow
-from grampus.ledger.services.commands import DeleteService
-from grampus.ledger.subject import Handler, Subject, around
 
 _UNFINISHED = """
 SELECT r.id FROM source_member m JOIN run r ON r.workflow = m.workflow
@@ -44,18 +44,11 @@ def place_home(tx: RunTransaction, command: PlaceHome) -> str | Refusal:
     return "placed"
 
 
-def delete_with_project(
-    delete: Handler, tx: RunTransaction, command: DeleteWorkflow | DeleteService
-) -> object:
-    project = tx.db.value("SELECT source FROM source_member WHERE workflow = ?", (command.name,))
-    answer = delete(tx, command)
+@contextmanager
+def delete_with_project(tx: RunTransaction, name: str) -> Iterator[None]:
+    """Deletes the home of the project of `name`, if the block removes its last member."""
+    project = tx.db.value("SELECT source FROM source_member WHERE workflow = ?", (name,))
+    yield
     if project and not tx.db.one("SELECT 1 FROM source_member WHERE source = ?", (project,)):
         sql = "UPDATE airflow_home SET deleted = number, disk = '' WHERE name = ?"
         tx.db.execute(sql, (project,))
-    return answer
-
-
-HOMES = Subject(
-    commands={PlaceHome: place_home},
-    wraps=[around(delete_with_project, DeleteWorkflow, DeleteService)],
-)

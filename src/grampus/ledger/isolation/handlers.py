@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from grampus.domain.access.caller import NODE_USER
-from grampus.ledger.access.commands import AddPerson, GrantRole
 from grampus.ledger.access.rows import has_users
 from grampus.ledger.commands import Refusal
 from grampus.ledger.isolation.commands import SetIsolation
 from grampus.ledger.isolation.events import IsolationChanged
 from grampus.ledger.isolation.queries import find_trusted, team_of_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.subject import Handler, Subject, around
 from grampus.ledger.team_rows import isolated_after
 
 _TURN_ON = """
@@ -33,7 +31,7 @@ def set_isolation(tx: RunTransaction, command: SetIsolation) -> str | Refusal:
     elif not has_users(tx.db):
         return Refusal("conflict", "there are no teams until you add a user: grampus user add")
     else:
-        _turn_on(tx)
+        turn_on(tx)
         for name, team in find_trusted(tx.db).items():
             if team:
                 _join_team(tx, name, team)
@@ -45,18 +43,7 @@ def set_isolation(tx: RunTransaction, command: SetIsolation) -> str | Refusal:
     return command.mode
 
 
-def isolate_by_default(
-    handler: Handler, tx: RunTransaction, command: AddPerson | GrantRole
-) -> object:
-    """Turns isolation on with the first user or group. Earlier versions stay without a team."""
-    had_users = has_users(tx.db)
-    answer = handler(tx, command)
-    if has_users(tx.db) and not had_users:
-        _turn_on(tx)
-    return answer
-
-
-def _turn_on(tx: RunTransaction) -> None:
+def turn_on(tx: RunTransaction) -> None:
     """Runs keep their folders until they end. Their retries are isolated."""
     if isolated_after(tx.db) is None:
         tx.db.execute(_TURN_ON)
@@ -69,9 +56,3 @@ def _join_team(tx: RunTransaction, workflow: str, team: str) -> None:
         if not team_of_run(tx.db, run):
             tx.db.execute("UPDATE run SET open_rounds = round WHERE id = ?", (run,))
     tx.db.execute(_JOIN_TEAM, (workflow, team, NODE_USER))
-
-
-ISOLATION = Subject(
-    commands={SetIsolation: set_isolation},
-    wraps=[around(isolate_by_default, AddPerson, GrantRole)],
-)

@@ -130,8 +130,3 @@ HANDLERS: dict[type[Any], Handler] = {
     CreateReusableToken: reusable_tokens.create_reusable_token,
     AdmitEphemeral: reusable_tokens.admit_ephemeral,
 }
-
-
-def of_version(version: int) -> dict[type[Any], Handler]:
-    """Leaves out the commands that need a later apply version."""
-    return {kind: each for kind, each in HANDLERS.items() if getattr(kind, "needs", 0) <= version}

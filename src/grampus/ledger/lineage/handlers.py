@@ -6,10 +6,8 @@ import msgspec
 
 from grampus.ledger.lineage.commands import MeasureVersion, RecordLineage, RecordRead
 from grampus.ledger.models.apply import MAX_METRICS
-from grampus.ledger.models.commands import AddModelVersion, RollBackModelAlias, SetModelAlias
 from grampus.ledger.models.events import ModelChanged
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.subject import Subject, on_events
 
 #: The first reads of a run, and the last promotions of a version, that are kept.
 MAX_READS, MAX_PROMOTIONS = 200, 200
@@ -72,13 +70,3 @@ def _note_promotion(tx: RunTransaction, event: ModelChanged) -> None:
         " WHERE model = ?1 AND version = ?2 ORDER BY at DESC LIMIT 1 OFFSET ?3)",
         (*key, MAX_PROMOTIONS - 1),
     )
-
-
-LINEAGE = Subject(
-    commands={
-        RecordLineage: record_lineage,
-        RecordRead: record_read,
-        MeasureVersion: measure_version,
-    },
-    wraps=[on_events(note_model_changes, AddModelVersion, SetModelAlias, RollBackModelAlias)],
-)

@@ -22,7 +22,6 @@ from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.former_names import present_name
-from grampus.ledger.subject import Subject, after
 from grampus.ledger.succeeded_ticks.apply import ask_for_task, last_deletion
 from grampus.ledger.succeeded_ticks.run_links import UNSEEN, find_top, head_of
 from grampus.ledger.succeeded_ticks.tick_links import EARLIER, IN_DOUBT, keep_links_of_run, names_of
@@ -85,10 +84,10 @@ def link_wait(tx: RunTransaction, command: LinkWait) -> None:
             add_warning(tx, link.run, command.warning, index=link.index, counts=False)
 
 
-def link_inputs(tx: RunTransaction, command: DeclareEnding, answer: object) -> None:
+def link_inputs(tx: RunTransaction, command: DeclareEnding) -> None:
     """Records what a task of Airflow has read from other runs. Each element has its own links,
     because it can run again without the others."""
-    if isinstance(answer, Refusal) or not command.ending.inputs:
+    if not command.ending.inputs:
         return
     row = read_run(tx, command.run)
     assert row is not None
@@ -203,15 +202,3 @@ def accept_dates(tx: RunTransaction, command: AcceptDates) -> None:
             " AND used = ? AND stale = 0",
             [(name, tick, schedule, used) for tick, used in command.overruled],
         )
-
-
-PERIOD_LINKS = Subject(commands={CloseLinks: close_links})
-LINKS = Subject(
-    commands={
-        LinkWait: link_wait,
-        CloseLink: close_link,
-        FillLinks: fill_links,
-        AcceptDates: accept_dates,
-    },
-    wraps=[after(link_inputs, DeclareEnding)],
-)

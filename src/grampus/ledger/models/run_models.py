@@ -8,10 +8,7 @@ from grampus.ledger.models.followed import (
     explain_unfollowed,
 )
 from grampus.ledger.models.rejections import Definitions, find_rejection
-from grampus.ledger.run_inputs import STARTING, after_deletion, after_start, after_start_by_task
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.subject import Subject
-from grampus.ledger.topics.commands import FireEvent
 
 
 def find_version(tx: RunTransaction, reference: ModelReference) -> int | None:
@@ -59,13 +56,3 @@ def forget_models(tx: RunTransaction, run: str) -> None:
         "DELETE FROM run_model WHERE run = ?1 AND NOT EXISTS (SELECT 1 FROM run WHERE id = ?1)",
         (run,),
     )
-
-
-OF_RUNS = Subject(
-    wraps=[
-        after_start(keep_models, lambda graph: graph.models, *STARTING),
-        after_start_by_task(keep_models),
-        after_deletion(forget_models),
-    ],
-)
-OF_EVENTS = Subject(wraps=[after_start(keep_models, lambda graph: graph.models, FireEvent)])

@@ -3,14 +3,10 @@ also keeps executed notebooks in which a cell has failed."""
 
 from __future__ import annotations
 
-from grampus.domain.run import AttemptState
+from grampus.domain.run import AttemptState, Value
 from grampus.domain.workflow import Notebook
-from grampus.ledger.bookings.commands import ReportAttempt2
-from grampus.ledger.run_inputs import STARTING, after_deletion, after_start, after_start_by_task
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import ReportAttempt
-from grampus.ledger.subject import Handler, Subject, around
-from grampus.ledger.topics.commands import FireEvent
 
 
 def keep_notes(tx: RunTransaction, run: str) -> None:
@@ -39,35 +35,23 @@ def forget_notes(tx: RunTransaction, run: str) -> None:
     )
 
 
-def keep_output(handler: Handler, tx: RunTransaction, command: ReportAttempt) -> object:
+def find_failed_notebook(tx: RunTransaction, report: ReportAttempt) -> tuple[str, int] | None:
+    """Returns the run and task of a live attempt that has failed with a notebook as its output."""
+    has_failed = report.state in (AttemptState.FAILED, AttemptState.TIMED_OUT)
+    if report.output is None or not has_failed or report.output.encoding != "notebook":
+        return None
+    live: tuple[str, int] | None = tx.db.one(
+        "SELECT run, task FROM attempt WHERE session = ? AND n = ? AND ended IS NULL",
+        (report.session, report.n),
+    )
+    return live
+
+
+def keep_output(tx: RunTransaction, run: str, task: int, value: Value) -> None:
     """Stores the output of a failed attempt, which is the notebook with the cells that were
     executed."""
-    has_failed = command.state in (AttemptState.FAILED, AttemptState.TIMED_OUT)
-    if command.output is None or not has_failed:
-        return handler(tx, command)
-    if command.output.encoding != "notebook":
-        return handler(tx, command)
-    live = tx.db.one(
-        "SELECT run, task FROM attempt WHERE session = ? AND n = ? AND ended IS NULL",
-        (command.session, command.n),
+    tx.db.execute(
+        "INSERT OR REPLACE INTO output (run, task, encoding, data, blob, size)"
+        " VALUES (?, ?, ?, ?, ?, ?)",
+        (run, task, value.encoding, value.data, value.blob, value.size),
     )
-    answer = handler(tx, command)
-    if live is not None:
-        value = command.output
-        tx.db.execute(
-            "INSERT OR REPLACE INTO output (run, task, encoding, data, blob, size)"
-            " VALUES (?, ?, ?, ?, ?, ?)",
-            (*live, value.encoding, value.data, value.blob, value.size),
-        )
-    return answer
-
-
-OF_RUNS = Subject(
-    wraps=[
-        after_start(keep_notes, lambda graph: graph.notes, *STARTING),
-        after_start_by_task(keep_notes),
-        after_deletion(forget_notes),
-        around(keep_output, ReportAttempt, ReportAttempt2),
-    ],
-)
-OF_EVENTS = Subject(wraps=[after_start(keep_notes, lambda graph: graph.notes, FireEvent)])

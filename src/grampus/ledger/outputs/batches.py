@@ -12,7 +12,6 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.work.map_handlers import check_epoch
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.flow_commands import MarkBatches
-from grampus.ledger.subject import Subject
 
 
 def mark_batches(tx: RunTransaction, command: MarkBatches) -> bool | Refusal:
@@ -34,6 +33,3 @@ def mark_batches(tx: RunTransaction, command: MarkBatches) -> bool | Refusal:
     if command.warning:
         add_warning(tx, run, command.warning, index=index)
     return True
-
-
-BATCHES = Subject(commands={MarkBatches: mark_batches})

@@ -20,7 +20,6 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import SubmitTrial
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.subject import Handlers, Subject
 
 #: How many exports of one workflow may be unfinished, and how many of the newest can be found.
 MAX_ACTIVE, _MAX_SEARCHED = 8, 500
@@ -40,14 +39,14 @@ class Maker(NamedTuple):
     position: int
 
 
-def submit_export(handlers: Handlers, tx: RunTransaction, command: SubmitExport) -> object:
+def submit_export(tx: RunTransaction, command: SubmitExport) -> object:
     source = msgspec.json.decode(command.params)["run"]
     if read_run(tx, source) is None:
         return Refusal("not-found", f"there is no run {source}")
     if tx.db.value(_ACTIVE, (command.workflow,)) >= MAX_ACTIVE:
         text = f"{MAX_ACTIVE} tables of this workflow are being converted. Try again later"
         return Refusal("too-many", text)
-    answer = handlers[SubmitTrial](tx, command)
+    answer = tx.handle(SubmitTrial, command)
     if answer != "created":
         return answer
     # This keeps it out of general lists, and from being the `last` run.
@@ -92,6 +91,3 @@ def export_inputs(queries: RunQueries, export: str) -> dict[str, Value]:
     """Returns none if the result has been deleted meanwhile."""
     output = queries.output(*read_source(queries, export))
     return {RESULT + PARAM_INPUT: output.value} if output and output.value else {}
-
-
-EXPORTS = Subject(contains={SubmitExport: submit_export})

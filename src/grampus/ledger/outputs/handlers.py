@@ -27,7 +27,6 @@ from grampus.ledger.outputs.queries import UNUSED_LISTS
 from grampus.ledger.runs.apply.rows.blob_rows import release
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.subject import Subject
 
 _OF_TASK = "run = ? AND (task = ? OR task >= ? AND task < ?)"
 
@@ -112,13 +111,3 @@ def report_full_disk(tx: RunTransaction, command: ReportFullDisk) -> None:
     )
     for channel in find_channels(tx, command.at, "worker", ""):
         write_alert(tx, command.at, channel, "worker", text=text)
-
-
-OUTPUTS = Subject(
-    commands={
-        KeepListed: keep_listed,
-        ReleaseListed: release_listed,
-        ReleaseOutputs: release_outputs,
-        ReportFullDisk: report_full_disk,
-    },
-)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from itertools import pairwise
 
 import msgspec
@@ -15,8 +17,6 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import DeleteRun, Refusal, Retain
 from grampus.ledger.services.apply import restart_service
 from grampus.ledger.services.commands import RestartService
-from grampus.ledger.services.handlers import reconcile_changed
-from grampus.ledger.subject import Handler, Subject, after, around
 
 
 def record_pins(tx: RunTransaction, command: RecordPins) -> bool | Refusal:
@@ -69,15 +69,16 @@ def refresh_packages(tx: RunTransaction, command: RefreshPackages) -> bool | Ref
     return True
 
 
-def delete_with_runs(handler: Handler, tx: RunTransaction, command: DeleteRun | Retain) -> object:
-    if tx.db.value("SELECT min(digest) FROM package_set") is None:
-        return handler(tx, command)
-    runs = [command.run] if isinstance(command, DeleteRun) else old_runs(tx, command)
-    workflows = {row.workflow for run in runs if (row := read_run(tx, run))}
-    answer = handler(tx, command)
+@contextmanager
+def delete_pins_with_runs(tx: RunTransaction, command: DeleteRun | Retain) -> Iterator[None]:
+    """Deletes the pins that only the runs needed which the block deletes."""
+    workflows = set[str]()
+    if tx.db.value("SELECT min(digest) FROM package_set") is not None:
+        runs = [command.run] if isinstance(command, DeleteRun) else old_runs(tx, command)
+        workflows = {row.workflow for run in runs if (row := read_run(tx, run))}
+    yield
     for workflow in sorted(workflows):
         _delete_unused(tx, workflow)
-    return answer
 
 
 def _delete_unused(tx: RunTransaction, name: str) -> None:
@@ -106,9 +107,3 @@ def _delete(tx: RunTransaction, condition: str, workflow: str, *values: int) -> 
             " AND NOT EXISTS (SELECT 1 FROM package_resolution WHERE digest = ?1)",
             digest,
         )
-
-
-PACKAGES = Subject(
-    commands={RecordPins: record_pins, RefreshPackages: refresh_packages},
-    wraps=(after(reconcile_changed, RefreshPackages), around(delete_with_runs, DeleteRun, Retain)),
-)

@@ -10,15 +10,14 @@ from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.pauses.commands import EndPause, PauseProject, PauseUntil
 from grampus.ledger.runs.apply.rows.pause_rows import Kind, Pause, read_pause, set_end
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.commands import DeleteWorkflow, PauseSchedule, PauseWorkflow, Refusal
+from grampus.ledger.runs.commands import PauseSchedule, PauseWorkflow, Refusal
 from grampus.ledger.runs.dag_rows import NEVER_RESUMED
 from grampus.ledger.runs.gone_rows import GONE, is_gone
-from grampus.ledger.subject import Handlers, Subject, after
 
 _EXISTS = "SELECT 1 FROM schedule WHERE workflow = ?"
 
 
-def pause_until(handlers: Handlers, tx: RunTransaction, command: PauseUntil) -> object:
+def pause_until(tx: RunTransaction, command: PauseUntil) -> object:
     kind, name = command.kind, command.name
     before = read_pause(tx, kind, name)
     if before and before.by == NEVER_RESUMED:
@@ -27,27 +26,27 @@ def pause_until(handlers: Handlers, tx: RunTransaction, command: PauseUntil) -> 
     if before and before.until is None and not command.force:
         text = f"{kind} {name} is already paused{before.by and f' by {before.by}'}, without an end"
         return Refusal("conflict", f"{text}. To let it resume by itself, add --force")
-    answer = _set_paused(handlers, tx, command.at, kind, name, command.by, paused=True)
+    answer = _set_paused(tx, command.at, kind, name, command.by, paused=True)
     if not isinstance(answer, Refusal):
         set_end(tx, command.at, kind, name, Pause(command.until))
     return answer
 
 
-def end_pause(handlers: Handlers, tx: RunTransaction, command: EndPause) -> object:
+def end_pause(tx: RunTransaction, command: EndPause) -> object:
     pause = read_pause(tx, command.kind, command.name)
     if pause is None or pause.until != command.until:
         return Refusal("conflict", f"the pause of {command.name} has changed")
-    return _set_paused(handlers, tx, command.at, command.kind, command.name, "", paused=False)
+    return _set_paused(tx, command.at, command.kind, command.name, "", paused=False)
 
 
-def pause_project(handlers: Handlers, tx: RunTransaction, command: PauseProject) -> object:
+def pause_project(tx: RunTransaction, command: PauseProject) -> object:
     at, until, others = command.at, command.until, []
     if not all(tx.db.one(_EXISTS, (name,)) for name in command.schedules):
         return Refusal("conflict", f"{command.project} has just been deployed again, so try again")
     for name in command.schedules:
         before = read_pause(tx, "schedule", name)
         if before is None or before.with_project or _is_taken_over(tx, before, command):
-            _set_paused(handlers, tx, at, "schedule", name, command.by, paused=command.paused)
+            _set_paused(tx, at, "schedule", name, command.by, paused=command.paused)
             if command.paused:
                 set_end(tx, at, "schedule", name, Pause(until, with_project=True))
             continue
@@ -63,14 +62,14 @@ def _is_taken_over(tx: RunTransaction, pause: Pause, command: PauseProject) -> b
 
 
 def _set_paused(
-    handlers: Handlers, tx: RunTransaction, at: int, kind: Kind, name: str, by: str, *, paused: bool
+    tx: RunTransaction, at: int, kind: Kind, name: str, by: str, *, paused: bool
 ) -> object:
     if kind == "workflow":
-        return handlers[PauseWorkflow](tx, PauseWorkflow(at, name, paused))
+        return tx.apply(PauseWorkflow(at, name, paused))
     if not paused and _stays_paused(tx, name):
         tx.db.execute("UPDATE schedule SET paused_by = ? WHERE workflow = ?", (GONE, name))
         paused, by = True, GONE
-    return handlers[PauseSchedule](tx, PauseSchedule(at, name, paused, by))
+    return tx.apply(PauseSchedule(at, name, paused, by))
 
 
 def _stays_paused(tx: RunTransaction, schedule: str) -> bool:
@@ -78,18 +77,3 @@ def _stays_paused(tx: RunTransaction, schedule: str) -> bool:
     if read_pause(tx, "schedule", schedule) is None:
         return False
     return is_gone(tx.db, workflow_of(schedule))
-
-
-def clear_end(
-    tx: RunTransaction, command: PauseSchedule | PauseWorkflow | DeleteWorkflow, answer: object
-) -> None:
-    if isinstance(command, PauseSchedule):
-        set_end(tx, command.at, "schedule", command.workflow, Pause())
-    elif not isinstance(answer, Refusal):
-        set_end(tx, command.at, "workflow", command.name, Pause())
-
-
-CLEARED_ENDS = Subject(wraps=[after(clear_end, PauseSchedule, PauseWorkflow, DeleteWorkflow)])
-PAUSES = Subject(
-    contains={PauseUntil: pause_until, EndPause: end_pause, PauseProject: pause_project},
-)

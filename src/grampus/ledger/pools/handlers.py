@@ -13,17 +13,12 @@ from grampus.ledger.pools.events import PoolChanged
 from grampus.ledger.runs.apply.pool_places import describe_batch, read_rate
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.trials import stored_version
-from grampus.ledger.runs.apply.workflows.workflows import check_needed_version
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
     Refusal,
-    Retain,
     SubmitTrial,
-    unpack_definition,
 )
-from grampus.ledger.runs.graph_cache import read_definition
 from grampus.ledger.runs.story import listed
-from grampus.ledger.subject import Handler, Subject, after, around
 
 MAX_POOLS = 1_000
 #: Maximum number of names in a refusal.
@@ -87,34 +82,42 @@ def _emit(tx: RunTransaction, command: SetPool | DeletePool, places: int | None)
     tx.emit(PoolChanged, at=command.at, keep=False, pool=command.name, places=places, by=command.by)
 
 
-def check_pools(
-    handler: Handler, tx: RunTransaction, command: ApplyWorkflow2 | SubmitTrial
-) -> object:
-    """Refuses a definition with an unknown pool, and records which pools it names."""
-    if check_needed_version(tx, command.needs) is not None:
-        return handler(tx, command)
-    workflow = read_definition(unpack_definition(command.packed))
-    pools = dict.fromkeys(claim.pool for task in workflow.tasks for claim in task.claims)
-    if refusal := _refuse_unknown(tx, workflow, pools):
+def refuse_pools(tx: RunTransaction, workflow: Workflow) -> Refusal | None:
+    """Refuses a definition with an unknown pool, or with batches in a pool that has a rate."""
+    if refusal := _refuse_unknown(tx, workflow, _pools_of(workflow)):
         return refusal
-    batched = {claim.pool: x.name for x in workflow.tasks if x.batch for claim in x.claims}
-    for pool, task in batched.items():
+    for pool, task in _batched(workflow).items():
         if read_rate(tx, pool):
             return Refusal("conflict", f"tasks.{task}.batch: {describe_batch(pool)}")
-    answer = handler(tx, command)
-    if pools and not isinstance(answer, Refusal):
-        if isinstance(command, SubmitTrial):
-            version = stored_version(tx, command)
-        else:
-            version = tx.db.value("SELECT version FROM workflow WHERE name = ?", (command.name,))
-        tx.db.executemany(
-            "INSERT OR IGNORE INTO pool_version (pool, workflow, version) VALUES (?, ?, ?)",
-            [(pool, workflow.name, version) for pool in pools],
-        )
-        for pool, task in batched.items():
-            sql = "UPDATE pool_version SET batched = ? WHERE (pool, workflow, version) = (?, ?, ?)"
-            tx.db.execute(sql, (task, pool, workflow.name, version))
-    return answer
+    return None
+
+
+def record_pools(
+    tx: RunTransaction, command: ApplyWorkflow2 | SubmitTrial, workflow: Workflow
+) -> None:
+    """Records which pools the version names that `command` has stored."""
+    if not (pools := _pools_of(workflow)):
+        return
+    if isinstance(command, SubmitTrial):
+        version = stored_version(tx, command)
+    else:
+        version = tx.db.value("SELECT version FROM workflow WHERE name = ?", (command.name,))
+    tx.db.executemany(
+        "INSERT OR IGNORE INTO pool_version (pool, workflow, version) VALUES (?, ?, ?)",
+        [(pool, workflow.name, version) for pool in pools],
+    )
+    for pool, task in _batched(workflow).items():
+        sql = "UPDATE pool_version SET batched = ? WHERE (pool, workflow, version) = (?, ?, ?)"
+        tx.db.execute(sql, (task, pool, workflow.name, version))
+
+
+def _pools_of(workflow: Workflow) -> list[str]:
+    return list(dict.fromkeys(claim.pool for task in workflow.tasks for claim in task.claims))
+
+
+def _batched(workflow: Workflow) -> dict[str, str]:
+    """Returns a task with `batch` for each pool that has one."""
+    return {claim.pool: x.name for x in workflow.tasks if x.batch for claim in x.claims}
 
 
 def _refuse_unknown(
@@ -134,15 +137,9 @@ def _refuse_unknown(
     return Refusal("conflict", text)
 
 
-def forget_trials(tx: RunTransaction, command: Retain, answer: object) -> None:
+def forget_trials(tx: RunTransaction) -> None:
     """Deletes the records of versions of trials, which are deleted with their runs."""
     tx.db.execute(
         "DELETE FROM pool_version WHERE NOT EXISTS (SELECT 1 FROM workflow_version v"
         " WHERE v.name = pool_version.workflow AND v.version = pool_version.version)"
     )
-
-
-POOLS = Subject(
-    commands={SetPool: set_pool, DeletePool: delete_pool, SetPoolRate: set_pool_rate},
-    wraps=[around(check_pools, ApplyWorkflow2, SubmitTrial), after(forget_trials, Retain)],
-)

@@ -21,17 +21,14 @@ from grampus.ledger.publishing.commands import (
 )
 from grampus.ledger.runs.apply.rows.callee_rows import bind_versions
 from grampus.ledger.runs.apply.runs import find_repeated
-from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.apply.transaction import Handler, RunTransaction
 from grampus.ledger.runs.apply.workflows.start_checks import MAX_DEPTH, check_starts, started_by
-from grampus.ledger.runs.commands import SubmitTrial, SubmitTrialPart
+from grampus.ledger.runs.commands import SubmitTrial
 from grampus.ledger.runs.file_dates import date_newcomers
-from grampus.ledger.subject import Handlers, Subject
 
 #: Time after which parts are deleted whose `PublishAll` never came, in ms.
 STAGED_LIFE_MS = 600_000
 MAX_STAGED_PARTS = 1_024
-
-_DECODER = msgspec.msgpack.Decoder(list[Member])
 
 
 def stage_part(tx: RunTransaction, command: StagePart) -> str | Refusal:
@@ -56,23 +53,23 @@ def take_parts(tx: RunTransaction, at: int, id: str, count: int, rest: bytes) ->
 
 
 def publish_all(
-    handlers: Handlers,
     tx: RunTransaction,
     command: PublishAll,
-    decoder: msgspec.msgpack.Decoder[Any] = _DECODER,
+    decoder: msgspec.msgpack.Decoder[Any],
+    apply: Handler,
 ) -> list[object] | Refusal:
     data = take_parts(tx, command.at, command.id, command.staged, command.data)
     if isinstance(data, Refusal):
         return data
     members = decoder.decode(data)
     with tx.savepoint() as undo:
-        answers = apply_members(handlers, tx, members)
+        answers = apply_members(tx, members, apply)
         if command.dry_run or any(isinstance(answer, Refusal) for answer in answers):
             undo()
     return [each.reason if isinstance(each, Refusal) else list(each) for each in answers]
 
 
-def apply_members(handlers: Handlers, tx: RunTransaction, members: Sequence[Member]) -> list[Any]:
+def apply_members(tx: RunTransaction, members: Sequence[Member], apply: Handler) -> list[Any]:
     """Returns the answer to each member. The order of the members does not decide which of them
     are refused."""
     answers: list[Any] = [None] * len(members)
@@ -83,7 +80,7 @@ def apply_members(handlers: Handlers, tx: RunTransaction, members: Sequence[Memb
     for _ in range(MAX_DEPTH + 1):
         for index in todo:
             member = members[index]
-            answers[index] = handlers[type(member)](tx, member)
+            answers[index] = apply(tx, member)
             if not isinstance(answer := answers[index], Refusal):
                 if started_by(tx.definition(member.name, answer[0])):
                     starting.add(member.name)
@@ -105,18 +102,7 @@ def _delete_abandoned(tx: RunTransaction, at: int) -> None:
     tx.db.execute("DELETE FROM staged_part WHERE at < ?", (at - STAGED_LIFE_MS,))
 
 
-PUBLISHING = Subject(commands={StagePart: stage_part}, contains={PublishAll: publish_all})
-
-
-def apply_as_trial(handlers: Handlers, tx: RunTransaction, command: SubmitTrialPart) -> object:
-    """Applies the command with all the checks and effects of a trial."""
-    return handlers[SubmitTrial](tx, command)
-
-
-TRIAL_PARTS = Subject(contains={SubmitTrialPart: apply_as_trial})
-
-
-def submit_trial_group(handlers: Handlers, tx: RunTransaction, command: SubmitTrialGroup) -> object:
+def submit_trial_group(tx: RunTransaction, command: SubmitTrialGroup) -> object:
     data = take_parts(tx, command.at, command.id, command.staged, command.data)
     if isinstance(data, Refusal):
         return data
@@ -125,10 +111,7 @@ def submit_trial_group(handlers: Handlers, tx: RunTransaction, command: SubmitTr
         return known
     with tx.savepoint() as undo:
         for each in (*group.callees, group.trial):
-            if isinstance(answer := handlers[SubmitTrial](tx, each), Refusal):
+            if isinstance(answer := tx.handle(SubmitTrial, each), Refusal):
                 undo()
                 break
     return answer
-
-
-TRIAL_CALLEES = Subject(contains={SubmitTrialGroup: submit_trial_group})

@@ -9,7 +9,6 @@ from grampus.ledger.quotas.commands import DeleteQuota, SetQuota
 from grampus.ledger.quotas.events import QuotaChanged
 from grampus.ledger.quotas.queries import read_quotas
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.subject import Subject
 
 
 def set_quota(tx: RunTransaction, command: SetQuota) -> str | Refusal:
@@ -37,6 +36,3 @@ def delete_quota(tx: RunTransaction, command: DeleteQuota) -> str | Refusal:
     tx.db.execute("DELETE FROM quota WHERE pattern = ?", (command.pattern,))
     tx.emit(QuotaChanged, at=command.at, keep=False, pattern=command.pattern)
     return "deleted"
-
-
-QUOTAS = Subject(commands={SetQuota: set_quota, DeleteQuota: delete_quota})

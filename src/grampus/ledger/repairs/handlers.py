@@ -25,7 +25,6 @@ from grampus.ledger.runs.apply.reruns.starting import prepare_rerun
 from grampus.ledger.runs.apply.runs import Part, create_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import SubmitRun
-from grampus.ledger.subject import Handlers, Subject
 from grampus.ledger.windows.handlers import apply_in_window
 
 _SAME = """
@@ -141,10 +140,10 @@ def fire_repair(tx: RunTransaction, command: FireRepair) -> str | Refusal:
     return "run"
 
 
-def fire_in_window(handlers: Handlers, tx: RunTransaction, command: FireRepair) -> object:
+def fire_in_window(tx: RunTransaction, command: FireRepair) -> object:
     if command.window is None:
-        return handlers[FireRepair](tx, command)
-    return apply_in_window(handlers[FireRepair], tx, command, command.window)
+        return tx.handle(FireRepair, command)
+    return apply_in_window(tx, FireRepair, command, command.window)
 
 
 def end_repair(tx: RunTransaction, command: EndRepair) -> Refusal | None:
@@ -159,9 +158,3 @@ def end_repair(tx: RunTransaction, command: EndRepair) -> Refusal | None:
     set_remaining(db, id, 0)
     settle(tx, at, id)
     return None
-
-
-REPAIRS = Subject(
-    commands={BeginRepair: begin_repair, FireRepair: fire_repair, EndRepair: end_repair},
-)
-REPAIR_WINDOWS = Subject(extends={FireRepair: fire_in_window})

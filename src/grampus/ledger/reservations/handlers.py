@@ -29,25 +29,13 @@ from grampus.ledger.reservations.events import ReservationChanged
 from grampus.ledger.reservations.queries import read_reservations
 from grampus.ledger.runs.apply.progress import end_task
 from grampus.ledger.runs.apply.rows.run_rows import read_run, table_of
-from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.apply.transaction import Handler, RunTransaction
 from grampus.ledger.runs.commands import (
-    ApplyWorkflow,
-    ApplyWorkflow2,
     OpenWorkerSession,
-    OpenWorkerSession2,
-    RetryRun,
     StartAttempts,
-    SubmitTrial,
 )
 from grampus.ledger.runs.events import RunRetried, RunSubmitted, WorkflowApplied
 from grampus.ledger.runs.story import listed
-from grampus.ledger.services.commands import (
-    ApplyService,
-    RestartService,
-    RollBackService,
-    ScaleService,
-)
-from grampus.ledger.subject import Handler, Subject, around
 
 MAX_RESERVATIONS = 200
 _UNFINISHED = """
@@ -141,7 +129,7 @@ def unreserve_groups(tx: RunTransaction, command: UnreserveGroups) -> str | Refu
     return "unreserved"
 
 
-def check_worker(handler: Handler, tx: RunTransaction, command: OpenWorkerSession) -> object:
+def check_worker(tx: RunTransaction, command: OpenWorkerSession) -> Refusal | None:
     """A task can read the key of its worker, so a key must not open any other group."""
     name, group = command.name, command.group
     named = worker_group(tx.db, name)
@@ -151,12 +139,12 @@ def check_worker(handler: Handler, tx: RunTransaction, command: OpenWorkerSessio
     if not named and tx.db.one("SELECT 1 FROM reserved_group WHERE name = ?", (group,)):
         text = f"the worker group {group} is reserved, and takes only workers whose token names it"
         return Refusal("conflict", f"{text}: {_token_command(group, name)}")
-    return handler(tx, command)
+    return None
 
 
 def check_versions(handler: Handler, tx: RunTransaction, command: Any) -> object:
-    """Undoes a command that publishes or starts a version in a wrong group. Only the handler knows
-    which version a restart or a rollback means."""
+    """Calls `handler`, and undoes a command that publishes or starts a version in a wrong group.
+    Only the handler knows which version a restart or a rollback means."""
     reserved = read_reservations(tx.db)
     if not reserved:
         return handler(tx, command)
@@ -194,15 +182,13 @@ def _describe_version(
     return ""
 
 
-def check_start(
-    handler: Handler, tx: RunTransaction, command: StartAttempts | StartBooked
-) -> object:
+def check_start(tx: RunTransaction, command: StartAttempts | StartBooked) -> Refusal | None:
     """Fails the tasks of a version from before a reservation. A mere refusal would make the
     scheduler propose them again forever. The checks above leave no such replica of a service."""
     reserved = read_reservations(tx.db)
     row = read_run(tx, command.run) if reserved else None
     if row is None or tx.db.value("SELECT value FROM meta WHERE key = 'epoch'") != command.epoch:
-        return handler(tx, command)
+        return None
     graph, refused = tx.graph(row.workflow, row.version), ""
     for index, _ in command.tasks:
         why = refuse_task(reserved, row.workflow, graph.task(index))
@@ -215,18 +201,4 @@ def check_start(
         can_end = row.state not in FINAL_RUN and graph.workflow.service is None
         if can_end and state in (TaskState.READY, TaskState.RETRYING):
             end_task(tx, command.at, row, graph, (index, TaskState(state), TaskState.FAILED), why)
-    return Refusal("not-due", refused) if refused else handler(tx, command)
-
-
-_PUBLISHING = (
-    ApplyWorkflow, ApplyWorkflow2, SubmitTrial, RetryRun,
-    ApplyService, RestartService, RollBackService, ScaleService,
-)  # fmt: skip
-RESERVATIONS = Subject(
-    commands={ReserveGroups: reserve_groups, UnreserveGroups: unreserve_groups},
-    wraps=[
-        around(check_worker, OpenWorkerSession, OpenWorkerSession2),
-        around(check_versions, *_PUBLISHING),
-        around(check_start, StartAttempts, StartBooked),
-    ],
-)
+    return Refusal("not-due", refused) if refused else None

@@ -14,6 +14,7 @@ from grampus.ledger.commands import Refusal
 from grampus.ledger.following.apply import UNSEEN
 from grampus.ledger.restores.commands import DecideHeld, EndHold, MarkRestored, NotePeers
 from grampus.ledger.restores.queries import HELD_BACKFILL, unfinished_runs
+from grampus.ledger.restores.users import hold_hooks, hold_users, release_user
 from grampus.ledger.runs.apply.control import pause_run, resume_run
 from grampus.ledger.runs.apply.rows import held_rows
 from grampus.ledger.runs.apply.rows.run_rows import read_run
@@ -21,7 +22,6 @@ from grampus.ledger.runs.apply.runs import end_cleanup
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import BeginLeadership, PauseRun, ResumeRun
 from grampus.ledger.runs.flow_commands import EndCleanup
-from grampus.ledger.subject import Subject, after
 
 
 def mark_restored(tx: RunTransaction, command: MarkRestored) -> None:
@@ -40,6 +40,9 @@ def mark_restored(tx: RunTransaction, command: MarkRestored) -> None:
         tx.db.execute("INSERT INTO restored_backfill VALUES (?)", (id,))
         if command.hold and state == "RUNNING":
             steer_backfill(tx, SteerBackfill(at, id, "pause", held_rows.RESTORE))
+    if command.hold:
+        hold_users(tx, command)
+        hold_hooks(tx)
 
 
 def _note_schedules(tx: RunTransaction) -> None:
@@ -75,6 +78,8 @@ def _hold_run(tx: RunTransaction, at: int, run: str, parent: str) -> None:
 
 
 def decide_held(tx: RunTransaction, command: DecideHeld) -> bool | Refusal:
+    if release_user(tx, command):
+        return True
     at, name, by = command.at, command.name, command.by
     answer: object = None
     if tx.db.one(f"SELECT 1 FROM backfill WHERE id = ? AND {HELD_BACKFILL}", (name,)):
@@ -104,22 +109,10 @@ def end_hold(tx: RunTransaction, command: EndHold) -> None:
     tx.db.execute("UPDATE restore SET holds = 0")
 
 
-def note_start(tx: RunTransaction, command: BeginLeadership, answer: object) -> None:
-    if not isinstance(answer, Refusal):
-        tx.db.execute("UPDATE restore SET started = ? WHERE started IS NULL", (command.at,))
+def note_start(tx: RunTransaction, command: BeginLeadership) -> None:
+    tx.db.execute("UPDATE restore SET started = ? WHERE started IS NULL", (command.at,))
 
 
 def note_peers(tx: RunTransaction, command: NotePeers) -> None:
     sql = "INSERT OR REPLACE INTO meta (key, value) VALUES ('peers', ?)"
     tx.db.execute(sql, (",".join(command.peers),))
-
-
-RESTORES = Subject(
-    commands={
-        MarkRestored: mark_restored,
-        DecideHeld: decide_held,
-        EndHold: end_hold,
-        NotePeers: note_peers,
-    },
-    wraps=[after(note_start, BeginLeadership)],
-)

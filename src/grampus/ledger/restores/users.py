@@ -12,13 +12,12 @@ from grampus.ledger.access.tokens import end_tokens_of
 from grampus.ledger.restores.commands import DecideHeld, MarkRestored
 from grampus.ledger.runs.apply.rows.held_rows import RESTORE
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.subject import Handler, Subject, after, around
 from grampus.ledger.topics.commands import DeleteHook
 
 
-def hold_users(tx: RunTransaction, command: MarkRestored, answer: object) -> None:
+def hold_users(tx: RunTransaction, command: MarkRestored) -> None:
     """Logins that were made with the node's token end, because nobody can tell whose they are."""
-    if not (command.hold and has_users(tx.db)):
+    if not has_users(tx.db):
         return
     tx.db.execute(
         "INSERT OR IGNORE INTO held_user SELECT name FROM person WHERE NOT disabled"
@@ -28,28 +27,18 @@ def hold_users(tx: RunTransaction, command: MarkRestored, answer: object) -> Non
     announce(tx, command.at, NODE_USER)
 
 
-def hold_hooks(tx: RunTransaction, command: MarkRestored, answer: object) -> None:
-    if command.hold:
-        tx.db.execute("INSERT OR IGNORE INTO held_user SELECT ? || name FROM hook", (HOOK_TOPICS,))
+def hold_hooks(tx: RunTransaction) -> None:
+    tx.db.execute("INSERT OR IGNORE INTO held_user SELECT ? || name FROM hook", (HOOK_TOPICS,))
 
 
-def forget_hook(tx: RunTransaction, command: DeleteHook, answer: object) -> None:
+def forget_hook(tx: RunTransaction, command: DeleteHook) -> None:
     tx.db.execute("DELETE FROM held_user WHERE name = ?", (HOOK_TOPICS + command.name,))
 
 
-def release_user(handler: Handler, tx: RunTransaction, command: DecideHeld) -> object:
+def release_user(tx: RunTransaction, command: DecideHeld) -> bool:
+    """Returns False unless the command releases a held user or webhook."""
     sql = "DELETE FROM held_user WHERE name = ? RETURNING 1"
     if not (command.release and tx.db.one(sql, (command.name,))):
-        return handler(tx, command)
+        return False
     raise_stamp(tx, command.at, command.name)
     return True
-
-
-HELD_USERS = Subject(
-    wraps=[
-        after(hold_users, MarkRestored),
-        after(hold_hooks, MarkRestored),
-        after(forget_hook, DeleteHook),
-        around(release_user, DecideHeld),
-    ],
-)

@@ -13,7 +13,6 @@ from grampus.ledger.run_warnings.commands import (
 )
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.subject import Subject
 
 
 def annotate_attempt(tx: RunTransaction, command: AnnotateAttempt) -> bool:
@@ -52,13 +51,3 @@ def record_transfers(tx: RunTransaction, command: RecordTransfers) -> None:
 def warn_run(tx: RunTransaction, command: WarnRun) -> None:
     for text in command.warnings:
         add_warning(tx, command.run, text, index=command.index, counts=False)
-
-
-WARNINGS = Subject(
-    commands={
-        AnnotateAttempt: annotate_attempt,
-        WarnRun: warn_run,
-        RecordProcess: record_process,
-        RecordTransfers: record_transfers,
-    },
-)

@@ -16,7 +16,6 @@ from grampus.ledger.services.commands import ReportHealth
 from grampus.ledger.services.history import record_change
 from grampus.ledger.services.reconcile import end_replica
 from grampus.ledger.services.steps import reject
-from grampus.ledger.subject import Handler
 
 REFUSAL = (
     "other machines can reach its port without a login. Make it listen on 127.0.0.1 only, or set"
@@ -37,19 +36,20 @@ WHERE v.name = ? AND v.version = ? AND e.program = json_remove(
 """
 
 
-def judge_exposure(handler: Handler, tx: RunTransaction, command: ReportHealth) -> object:
+def judge_exposure(tx: RunTransaction, command: ReportHealth) -> ReportHealth:
+    """Returns the report as it is to be recorded."""
     if not command.reason.startswith(EXPOSED):
-        return handler(tx, command)
+        return command
     row = tx.db.one(_REPLICA, (command.session, command.n))
     if row is None or _may_be_exposed(tx.graph(row[0], row[3]).workflow):
         rest = command.reason.removeprefix(EXPOSED).removeprefix("; ")
-        return handler(tx, replace(command, reason=rest))
+        return replace(command, reason=rest)
     name, run, version, _ = row
     if tx.db.one(_WAS_PUBLISHED, (name, version)):
-        return handler(tx, command)  # The reason is what `list_exposed` looks for.
+        return command  # The reason is what `list_exposed` looks for.
     _refuse_revision(tx, command.at, name, version)
     end_replica(tx, command.at, name, run, REFUSAL)
-    return handler(tx, replace(command, ready=False, reason=REFUSAL))
+    return replace(command, ready=False, reason=REFUSAL)
 
 
 def _may_be_exposed(workflow: Workflow) -> bool:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from grampus.domain.run import RunState, TaskState
-from grampus.ledger.runs.apply import control, parts, runs, task_control, worker_sessions
+from grampus.domain.run import RunState
+from grampus.domain.workflow import Workflow
+from grampus.ledger.runs.apply import control, parts, runs, worker_sessions
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows import trials, workflows
@@ -11,22 +12,16 @@ from grampus.ledger.runs.commands import (
     ApplyWorkflow,
     ApplyWorkflow2,
     CancelRun,
-    DeleteWorkflow,
     DrainWorker,
     MarkWorkerSilent,
     OpenWorkerSession,
     OpenWorkerSession2,
     PauseRun,
-    PauseWorkflow,
     Refusal,
-    RetryRun,
-    SubmitRun,
     SubmitTrial,
     SubmitTrialPart,
-    unpack_definition,
 )
-from grampus.ledger.runs.flow_commands import CancelTask, EndCleanup, SetTask, SubmitPart
-from grampus.ledger.runs.graph_cache import read_definition
+from grampus.ledger.runs.flow_commands import EndCleanup
 from grampus.ledger.services.health import update_interpreter_keys
 from grampus.ledger.services.reconcile import end_endpoint_run, lose_unreachable
 
@@ -34,9 +29,8 @@ from grampus.ledger.services.reconcile import end_endpoint_run, lose_unreachable
 def apply_workflow(
     tx: RunTransaction, command: ApplyWorkflow | ApplyWorkflow2
 ) -> tuple[int, bool] | Refusal:
-    """Publishes a workflow that is not a service."""
-    refusal = _refuse_definition(tx, command) or _refuse_taken_name(tx, command.name)
-    answer = refusal or workflows.apply_workflow(tx, command)
+    """Publishes a workflow, unless a service has its name."""
+    answer = _refuse_taken_name(tx, command.name) or workflows.apply_workflow(tx, command)
     if not isinstance(answer, Refusal):
         mark_workflow(tx, command.name, answer[0])
     return answer
@@ -54,49 +48,23 @@ def mark_workflow(tx: RunTransaction, name: str, version: int) -> None:
 
 
 def submit_trial(tx: RunTransaction, command: SubmitTrial) -> str | Refusal:
-    if refusal := _refuse_definition(tx, command):
-        return refusal
     if isinstance(command, SubmitTrialPart):
-        refusal = _refuse_endpoint(tx, command.source, "restart")
+        refusal = refuse_endpoint(tx, command.source, "restart")
         return refusal or parts.submit_trial_part(tx, command)
     return trials.submit_trial(tx, command)
 
 
-def submit_run(tx: RunTransaction, command: SubmitRun) -> str | Refusal:
-    """Creates a run. Refuses replicas, because only `reconcile` creates them."""
-    graph = tx.find_graph(command.workflow, command.version)
+def refuse_replica(tx: RunTransaction, name: str, version: int) -> Refusal | None:
+    """Only `reconcile` creates the runs of a service."""
+    graph = tx.find_graph(name, version)
     if graph is None or graph.workflow.service is None:
-        return trials.submit_run(tx, command)
-    return _refuse_replica(command.workflow)
-
-
-def _refuse_replica(name: str) -> Refusal:
+        return None
     text = f"{name} is a service: grampus service scale says how many replicas it has"
     return Refusal("conflict", text)
 
 
-def submit_part(tx: RunTransaction, command: SubmitPart) -> str | Refusal:
-    graph = tx.find_graph(command.workflow, command.version)
-    if graph is not None and graph.workflow.service is not None:
-        return _refuse_replica(command.workflow)
-    return _refuse_endpoint(tx, command.source, "restart") or parts.submit_part(tx, command)
-
-
-def pause_workflow(tx: RunTransaction, command: PauseWorkflow) -> str | Refusal:
-    verb = "stop" if command.paused else "restart"
-    return _refuse_service(tx, command.name, verb) or workflows.pause_workflow(tx, command)
-
-
-def delete_workflow(tx: RunTransaction, command: DeleteWorkflow) -> str | Refusal:
-    return _refuse_service(tx, command.name, "delete") or workflows.delete_workflow(tx, command)
-
-
 def pause_run(tx: RunTransaction, command: PauseRun) -> RunState | Refusal:
-    return _refuse_endpoint(tx, command.run, "stop") or control.pause_run(tx, command)
-
-
-def retry_run(tx: RunTransaction, command: RetryRun) -> tuple[int, list[str]] | Refusal:
-    return _refuse_endpoint(tx, command.run, "restart") or trials.retry_run(tx, command)
+    return refuse_endpoint(tx, command.run, "stop") or control.pause_run(tx, command)
 
 
 def cancel_run(tx: RunTransaction, command: CancelRun) -> RunState | Refusal:
@@ -111,14 +79,6 @@ def end_cleanup(tx: RunTransaction, command: EndCleanup) -> RunState | Refusal:
     if row is None or not tx.graph(row.workflow, row.version).endpoints:
         return runs.end_cleanup(tx, command)
     return end_endpoint_run(tx, CancelRun(command.at, command.run, command.by))
-
-
-def cancel_task(tx: RunTransaction, command: CancelTask) -> TaskState | Refusal:
-    return _refuse_endpoint(tx, command.run, "stop") or task_control.cancel_task(tx, command)
-
-
-def set_task(tx: RunTransaction, command: SetTask) -> TaskState | Refusal:
-    return _refuse_endpoint(tx, command.run, "stop") or task_control.set_task(tx, command)
 
 
 def mark_worker_silent(tx: RunTransaction, command: MarkWorkerSilent) -> str | Refusal:
@@ -188,7 +148,7 @@ def _runs_endpoints(tx: RunTransaction, session: int) -> bool:
     return bool(running)
 
 
-def _refuse_service(tx: RunTransaction, name: str, verb: str) -> Refusal | None:
+def refuse_service(tx: RunTransaction, name: str, verb: str) -> Refusal | None:
     """Returns a Refusal that names the equivalent command for services, or None if `name` is not a
     service."""
     if tx.db.value("SELECT 1 FROM service WHERE name = ?", (name,)) is None:
@@ -204,22 +164,15 @@ def _refuse_taken_name(tx: RunTransaction, name: str) -> Refusal | None:
     return Refusal("conflict", text)
 
 
-def _refuse_definition(
-    tx: RunTransaction, command: ApplyWorkflow | ApplyWorkflow2 | SubmitTrial
-) -> Refusal | None:
+def refuse_definition(workflow: Workflow) -> Refusal | None:
     """Returns a Refusal if the definition is that of a service."""
-    if isinstance(command, ApplyWorkflow):
-        return None
-    if refusal := workflows.check_needed_version(tx, command.needs):
-        return refusal
-    workflow = read_definition(unpack_definition(command.packed))
     if workflow.service is None:
         return None
     text = f"{workflow.name} is the definition of a service: use grampus service apply instead"
     return Refusal("conflict", text)
 
 
-def _refuse_endpoint(tx: RunTransaction, run: str, verb: str) -> Refusal | None:
+def refuse_endpoint(tx: RunTransaction, run: str, verb: str) -> Refusal | None:
     """Returns a Refusal if the run is a replica or an interpreter."""
     row = read_run(tx, run)
     graph = None if row is None else tx.graph(row.workflow, row.version)

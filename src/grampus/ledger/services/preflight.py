@@ -16,7 +16,7 @@ from grampus.domain.service import (
     is_replayed,
 )
 from grampus.ledger.models.rejections import Definitions, model_text
-from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.apply.transaction import Handler, RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.services.commands import ControlUpdate, MarkEmbeddings
 from grampus.ledger.services.findings import note_unchecked
@@ -24,7 +24,6 @@ from grampus.ledger.services.history import record_change
 from grampus.ledger.services.models import is_scored_in_run
 from grampus.ledger.services.probation import begin_probation
 from grampus.ledger.services.steps import begin_steps, overridable_rejection, reject, set_preflight
-from grampus.ledger.subject import Handler
 
 _UNDER_WAY = """
 SELECT 1 FROM service s JOIN replica p ON p.service = s.name AND p.version = s.version

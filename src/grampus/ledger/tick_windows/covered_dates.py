@@ -10,7 +10,6 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, RetryRun, SubmitRun
 from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.runs.tick_uses import read_tick_use
-from grampus.ledger.subject import Handler, Subject, around
 from grampus.ledger.tick_windows.dated import covered_by
 from grampus.ledger.tick_windows.rows import covered_before
 
@@ -50,7 +49,7 @@ def _why_covered(tx: RunTransaction, schedule: str, tick: int, graph_uses_covere
     return ""
 
 
-def refuse_new_run(handler: Handler, tx: RunTransaction, command: SubmitRun) -> object:
+def refuse_new_run(tx: RunTransaction, command: SubmitRun) -> Refusal | None:
     graph = tx.find_graph(command.workflow, command.version)
     if graph is not None and graph.can_read_covered and command.tick != command.at:
         named = "" if tx.new_window is None else tx.new_window.schedule
@@ -58,10 +57,10 @@ def refuse_new_run(handler: Handler, tx: RunTransaction, command: SubmitRun) -> 
         why = _why_covered(tx, schedule, command.tick, graph.uses_covered)
         if why and not _exists(tx, command.run):
             return Refusal("conflict", why)
-    return handler(tx, command)
+    return None
 
 
-def refuse_retry(handler: Handler, tx: RunTransaction, command: RetryRun | SubmitPart) -> object:
+def refuse_retry(tx: RunTransaction, command: RetryRun | SubmitPart) -> Refusal | None:
     is_retry = isinstance(command, RetryRun)
     source = command.run if isinstance(command, RetryRun) else command.source
     if (row := tx.db.one(_DATE_OF_RUN, (source,))) is not None:
@@ -69,7 +68,7 @@ def refuse_retry(handler: Handler, tx: RunTransaction, command: RetryRun | Submi
         why = _why_covered(tx, schedule, tick, tx.graph(*definition).uses_covered)
         if why and (is_retry or not _exists(tx, command.run)):
             return Refusal("conflict", why)
-    return handler(tx, command)
+    return None
 
 
 def _utc(ms: int) -> str:
@@ -83,8 +82,3 @@ def _utc(ms: int) -> str:
 def _exists(tx: RunTransaction, run: str) -> bool:
     """A repeated request gets its first answer."""
     return tx.db.one("SELECT 1 FROM run WHERE id = ?", (run,)) is not None
-
-
-COVERED_DATES = Subject(
-    wraps=[around(refuse_new_run, SubmitRun), around(refuse_retry, RetryRun, SubmitPart)],
-)

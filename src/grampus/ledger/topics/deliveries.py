@@ -5,7 +5,6 @@ from __future__ import annotations
 from grampus.domain.schedules.event_schedule import HOOK_TOPICS
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.subject import Handlers
 from grampus.ledger.topics.commands import DeliverEvent, PublishEvent, RecordRefusals
 from grampus.ledger.topics.events import DeliveriesRefused
 from grampus.ledger.topics.publishing import keep_request
@@ -15,9 +14,9 @@ from grampus.ledger.topics.publishing import keep_request
 _MERGED_ROWS = 20
 
 
-def deliver(handlers: Handlers, tx: RunTransaction, command: DeliverEvent) -> object:
+def deliver(tx: RunTransaction, command: DeliverEvent) -> object:
     event = PublishEvent(command.at, command.topic, command.key, command.data)
-    answer = handlers[PublishEvent](tx, event)
+    answer = tx.apply(event)
     if isinstance(answer, tuple) and answer[1]:
         keep_request(tx, answer[0], command.request)
     return answer

@@ -27,7 +27,6 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.queued_starts import start_or_queue
 from grampus.ledger.runs.apply.workflows.schedules import MAX_CANCELLED_RUNS, Outcome
 from grampus.ledger.runs.commands import CancelRun, SubmitRun
-from grampus.ledger.subject import Handlers
 from grampus.ledger.topics.commands import FireEvent, FireInGroup
 from grampus.ledger.topics.events import TopicEventTaken
 from grampus.ledger.topics.kept_events import set_aside
@@ -49,7 +48,7 @@ class _Waiting(NamedTuple):
     stage: str = Stage.NONE
 
 
-def fire_in_group(handlers: Handlers, tx: RunTransaction, command: FireInGroup) -> object:
+def fire_in_group(tx: RunTransaction, command: FireInGroup) -> object:
     fire = command.fire
     if isinstance(waiting := _find_waiting(tx, fire), Refusal):
         return waiting
@@ -57,7 +56,7 @@ def fire_in_group(handlers: Handlers, tx: RunTransaction, command: FireInGroup) 
         sql = "UPDATE event_start SET grp = ? WHERE schedule = ? AND event = ?"
         tx.db.execute(sql, (command.group, fire.schedule, fire.event))
         advance_group(tx, fire.at, fire.schedule, waiting.group)
-    return handlers[FireEvent](tx, fire)
+    return tx.apply(fire)
 
 
 def fire_event(tx: RunTransaction, command: FireEvent) -> str | Refusal:

@@ -8,21 +8,24 @@ an age, so that a wrong clock deletes nothing.
 
 from __future__ import annotations
 
+from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.topics.commands import PublishEvent
-from grampus.ledger.topics.publishing import EVENT_OVERHEAD
+from grampus.ledger.topics.publishing import EVENT_OVERHEAD, publish_event
 
 #: Maximum size of all stored events in bytes. Each counts EVENT_OVERHEAD more.
 MAX_LOG_BYTES = 16 * 1024 * 1024
 
 
-def keep_event(tx: RunTransaction, command: PublishEvent, answer: object) -> None:
+def publish_and_keep(tx: RunTransaction, command: PublishEvent) -> tuple[int, bool] | Refusal:
+    answer = publish_event(tx, command)
     if isinstance(answer, tuple) and answer[1]:
         tx.db.execute(
             "INSERT INTO topic_log (revision, topic, at, data) VALUES (?, ?, ?, ?)",
             (answer[0], command.topic, command.at, command.data),
         )
         _delete_oldest(tx, len(command.data) + EVENT_OVERHEAD)
+    return answer
 
 
 def _delete_oldest(tx: RunTransaction, added: int) -> None:

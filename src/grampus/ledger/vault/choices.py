@@ -8,12 +8,9 @@ when it is deleted, so whoever takes it next gets nothing.
 
 from __future__ import annotations
 
-from grampus.ledger.access.rows import has_users
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
-from grampus.ledger.runs.events import WorkflowDeleted
-from grampus.ledger.subject import Handler
-from grampus.ledger.vault.apply import put_item
+from grampus.ledger.vault.apply import delete_item, put_item
 from grampus.ledger.vault.commands import DeleteItem, PutForAll
 
 _MARK_WORKFLOWS = """
@@ -33,26 +30,23 @@ def put_for_all(tx: RunTransaction, command: PutForAll) -> bool | Refusal:
     return answer
 
 
-def forget_choice(tx: RunTransaction, command: DeleteItem, answer: object) -> None:
+def delete_with_choice(tx: RunTransaction, command: DeleteItem) -> str | Refusal:
+    answer = delete_item(tx, command)
     if command.scope == "*" and not isinstance(answer, Refusal):
         tx.db.execute("DELETE FROM vault_for_all WHERE name = ?", (command.name,))
-
-
-def mark_earlier(handler: Handler, tx: RunTransaction, command: object) -> object:
-    """Marks what exists when the first user or group arrives. Jobs and trials have no published
-    workflow, so they can finish, but their names get nothing."""
-    had_users = has_users(tx.db)
-    answer = handler(tx, command)
-    if has_users(tx.db) and not had_users:
-        tx.db.execute(_MARK_WORKFLOWS)
-        tx.db.execute(_MARK_RUNS + _OF_OTHER_WORKFLOWS)
-        tx.db.execute(_MARK_NOTEBOOKS)
     return answer
 
 
-def unmark_deleted(tx: RunTransaction, events: list[object]) -> None:
+def mark_earlier(tx: RunTransaction) -> None:
+    """Marks what exists when the first user or group arrives. Jobs and trials have no published
+    workflow, so they can finish, but their names get nothing."""
+    tx.db.execute(_MARK_WORKFLOWS)
+    tx.db.execute(_MARK_RUNS + _OF_OTHER_WORKFLOWS)
+    tx.db.execute(_MARK_NOTEBOOKS)
+
+
+def unmark_deleted(tx: RunTransaction, name: str) -> None:
     """A renamed workflow can have unfinished runs under its old name. They keep the mark."""
     sql = "UPDATE workflow SET is_earlier = 0 WHERE name = ? AND is_earlier RETURNING 1"
-    for event in events:
-        if isinstance(event, WorkflowDeleted) and tx.db.one(sql, (event.workflow,)):
-            tx.db.execute(f"{_MARK_RUNS} AND workflow = ?", (event.workflow,))
+    if tx.db.one(sql, (name,)):
+        tx.db.execute(f"{_MARK_RUNS} AND workflow = ?", (name,))

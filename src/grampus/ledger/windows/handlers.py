@@ -15,7 +15,6 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import FireTick
 from grampus.ledger.runs.date_commands import FireDate
 from grampus.ledger.runs.events import RunSubmitted
-from grampus.ledger.subject import Handler, Handlers, Subject
 from grampus.ledger.tick_windows import rows
 from grampus.ledger.windows.commands import (
     AcceptWindows,
@@ -33,10 +32,10 @@ ON CONFLICT DO UPDATE SET has_window = 1 WHERE ?4 AND NOT has_window
 """
 
 
-def apply_with_windows(handlers: Handlers, tx: RunTransaction, command: WithWindows) -> object:
+def apply_with_windows(tx: RunTransaction, command: WithWindows) -> object:
     before = len(tx.batch.events)
     tx.new_window = next((each.window for each in command.windows if each.index is None), None)
-    answer = handlers[type(command.command)](tx, command.command)
+    answer = tx.apply(command.command)
     tx.new_window = None
     windows = {(each.run, each.index): each.window for each in command.windows}
     for event in tx.batch.events[before:]:
@@ -57,18 +56,16 @@ def apply_with_windows(handlers: Handlers, tx: RunTransaction, command: WithWind
 
 
 def fire_with_window(
-    handlers: Handlers, tx: RunTransaction, command: FireTickWindow | FireDate | FireBackfillWindow
+    tx: RunTransaction, command: FireTickWindow | FireDate | FireBackfillWindow
 ) -> object:
-    handler = handlers[FireTick if isinstance(command, FireTick) else FireBackfill]
-    return apply_in_window(handler, tx, command, command.window)
+    kind = FireTick if isinstance(command, FireTick) else FireBackfill
+    return apply_in_window(tx, kind, command, command.window)
 
 
-def apply_in_window(
-    handler: Handler, tx: RunTransaction, command: object, window: Window
-) -> object:
+def apply_in_window(tx: RunTransaction, kind: type, command: object, window: Window) -> object:
     """Gives `window` to the run that the command creates for its tick."""
     before, tx.new_window = len(tx.batch.events), window
-    answer = handler(tx, command)
+    answer = tx.handle(kind, command)
     tx.new_window = None
     for event in tx.batch.events[before:]:
         if isinstance(event, RunSubmitted) and event.tick == window.end:
@@ -79,8 +76,8 @@ def apply_in_window(
     return answer
 
 
-def accept_windows(handlers: Handlers, tx: RunTransaction, command: AcceptWindows) -> object:
-    answer = handlers[AcceptTicks](tx, command)
+def accept_windows(tx: RunTransaction, command: AcceptWindows) -> object:
+    answer = tx.handle(AcceptTicks, command)
     if isinstance(answer, Refusal) or not command.ticks:
         return answer
     db, name, workflow = tx.db, command.name, workflow_of(command.name)
@@ -94,17 +91,3 @@ def accept_windows(handlers: Handlers, tx: RunTransaction, command: AcceptWindow
 
 def note_tick_read(tx: RunTransaction, command: NoteTickRead) -> None:
     tx.db.execute(_NOTE_READ, (command.session, command.n, int(Grain.EXACT), command.has_window))
-
-
-TICK_WINDOWS = Subject(
-    contains={
-        FireTickWindow: fire_with_window,
-        FireBackfillWindow: fire_with_window,
-        AcceptWindows: accept_windows,
-    },
-)
-FIRED_DATES = Subject(
-    commands={NoteTickRead: note_tick_read},
-    contains={FireDate: fire_with_window},
-)
-WINDOWS = Subject(contains={WithWindows: apply_with_windows})

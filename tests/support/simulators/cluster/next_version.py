@@ -16,12 +16,13 @@ import msgspec
 from msgspec import Struct
 
 from grampus.ledger import versions
+from grampus.ledger.apply_versions import NEW_COMMANDS
+from grampus.ledger.dispatch.table import HANDLERS
 from grampus.ledger.keys import handlers as cluster_handlers
 from grampus.ledger.keys.commands import Put
 from grampus.ledger.keys.keyspace import Keyspace
 from grampus.ledger.migrations.scripts import scripts
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.subject import Subject
 from grampus.storage.sqlite.migrations import schema_version
 
 #: The newest apply version of the product, and the simulated one after it.
@@ -56,9 +57,10 @@ def _put(space: Keyspace, command: Put) -> object:
 @contextlib.contextmanager
 def known() -> Iterator[None]:
     """Registers the next version while the context is active."""
-    subjects = (*versions.SUBJECTS, Subject(since=NEXT, commands={Mark: _mark}))
     with (
-        patch.multiple(versions, NEWEST=NEXT, SUBJECTS=subjects),
+        patch.object(versions, "NEWEST", NEXT),
+        patch.dict(NEW_COMMANDS, mark=NEXT),
+        patch.dict(HANDLERS, {Mark: _mark}),
         patch.dict(cluster_handlers.HANDLERS, {Put: _put}),
         patch.dict(scripts(), {NEXT: Path(__file__).with_name("schema_next.sql").read_text()}),
     ):

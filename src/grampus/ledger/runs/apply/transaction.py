@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TypeVar
+from typing import Any, Protocol, TypeVar
 
 import msgspec
 
@@ -24,10 +24,22 @@ E = TypeVar("E", bound=Event)
 _JSON = msgspec.json.Encoder()
 
 
+class Dispatch(Protocol):
+    """`dispatch.dispatcher.Dispatcher`, which imports all handlers."""
+
+    def apply(self, tx: RunTransaction, command: object) -> Any: ...
+
+    def handle(self, tx: RunTransaction, kind: type, command: object) -> Any: ...
+
+    def decode(self, data: bytes) -> Any: ...
+
+
 class RunTransaction:
     """Gives handlers access to the rows and workflow graphs, and collects the events."""
 
-    def __init__(self, batch: Batch, graphs: GraphCache, space: Keyspace, version: int) -> None:
+    def __init__(
+        self, batch: Batch, graphs: GraphCache, space: Keyspace, version: int, dispatch: Dispatch
+    ) -> None:
         """`version` is the apply version of the ledger. `space` is the key space within the same
         entry. No event may be emitted between its `begin` and `commit`, because both would get the
         same revision."""
@@ -36,6 +48,7 @@ class RunTransaction:
         self.version = version
         self.db = batch.db
         self._graphs = graphs
+        self._dispatch = dispatch
         self._stored: list[Event] = []
         #: Who has asked for the current command; None for commands of the servers themselves.
         self.actor: As | None = None
@@ -60,6 +73,20 @@ class RunTransaction:
     def term(self) -> int:
         """Term of the log entry."""
         return self.batch.term
+
+    def apply(self, command: object) -> Any:
+        """Applies a command as if it stood in the log, and returns its answer. Only the handlers in
+        `dispatch.table.CONTAINERS` may call this and `handle`, or events are observed twice."""
+        return self._dispatch.apply(self, command)
+
+    def handle(self, kind: type, command: object) -> Any:
+        """Gives a command to the handler of `kind`, and its events to the observers. `kind` is the
+        class of the command, or one that it extends."""
+        return self._dispatch.handle(self, kind, command)
+
+    def decode(self, data: bytes) -> Any:
+        """Decodes a command within another one. Returns None unless this apply version has it."""
+        return self._dispatch.decode(data)
 
     def graph(self, name: str, version: int) -> Graph:
         """Returns the graph of a version that must exist."""
@@ -125,3 +152,7 @@ class RunTransaction:
                 for f in self._stored
             ],
         )
+
+
+#: Applies a command, and returns the answer for its proposer or a `Refusal`.
+Handler = Callable[[RunTransaction, Any], object]

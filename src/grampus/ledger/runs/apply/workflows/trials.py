@@ -93,13 +93,14 @@ def _store_trial_version(
     return version
 
 
-def submit_run(tx: RunTransaction, command: SubmitRun) -> str | Refusal:
-    """Creates a run, unless its version belongs to a trial."""
-    known = runs.find_repeated(tx, command.run, command.request)
-    if known is None and is_trial(tx, command.workflow, command.version):
-        text = f"version {command.version} of {command.workflow} was tried and not published"
-        return Refusal("conflict", text)
-    return runs.submit_run(tx, command)
+def refuse_trial_version(tx: RunTransaction, command: SubmitRun) -> Refusal | None:
+    """No other run can use the version of a trial."""
+    if not is_trial(tx, command.workflow, command.version):
+        return None
+    if runs.find_repeated(tx, command.run, command.request) is not None:
+        return None
+    text = f"version {command.version} of {command.workflow} was tried and not published"
+    return Refusal("conflict", text)
 
 
 def retry_run(tx: RunTransaction, command: RetryRun) -> tuple[int, list[str]] | Refusal:
