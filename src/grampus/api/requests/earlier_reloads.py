@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 
 from grampus.api.responses import local_text
-from grampus.domain.datasets.runs_by_hand import OTHER_DATA
 from grampus.domain.graph import templated_fields
 from grampus.domain.schedules.schedule_names import name_range
 from grampus.domain.schedules.window import Window
@@ -33,13 +32,6 @@ UNION ALL SELECT 1 FROM tick_link WHERE (used = ?1 OR used > ?2 AND used < ?3) A
 UNION ALL SELECT 1 FROM tick_link WHERE (used = ?1 OR used > ?2 AND used < ?3) AND last > first
 LIMIT 1
 """
-
-
-def earlier_mark(queries: RunQueries, workflow: Workflow, window: Window) -> str:
-    """Returns the mark for the run's request, while the workflow has the earlier rules."""
-    date = find_newest_date(queries.database, workflow.name, window.end)
-    is_other = date is not None and _loads_other_data(queries, workflow, window, date)
-    return OTHER_DATA if is_other else ""
 
 
 def refuse_reload(queries: RunQueries, workflow: Workflow, window: Window, params: bytes) -> None:

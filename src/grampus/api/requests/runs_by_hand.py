@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from grampus.api.requests.earlier_reloads import earlier_mark, refuse_reload
+from grampus.api.requests.earlier_reloads import refuse_reload
 from grampus.api.responses import local_text
 from grampus.domain.datasets.options import uses_of
 from grampus.domain.datasets.runs_by_hand import (
@@ -25,7 +25,6 @@ from grampus.domain.workflow import StartWorkflow, Workflow
 from grampus.errors import Refused
 from grampus.ledger.runs.apply.datasets.dated_partitions import read_dates
 from grampus.ledger.runs.commands import SubmitRun
-from grampus.ledger.runs.dataset_flow.earlier_rules import has_earlier_rules
 from grampus.ledger.runs.dataset_rows import latest_key
 from grampus.ledger.runs.partition_rows import read_content_ids
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -44,8 +43,6 @@ def check_run_by_hand(
     """Returns the command with its mark, if it needs one. `given` names the params that aren't
     defaults. Raises Refused if the run is known to write a partition that needs a tick."""
     window = window_at(read_tick_sources(queries, workflow), submit.tick)
-    if has_earlier_rules(queries.database, workflow):
-        return replace(submit, request=submit.request + earlier_mark(queries, workflow, window))
     if not workflow.data_rules:
         refuse_reload(queries, workflow, window, submit.params)
     days = _day_params(workflow).intersection(given)

@@ -11,8 +11,8 @@ import re
 _TICK = re.compile(r"\{[{%].*\btick\b", re.DOTALL)
 #: You gave the day as a param, so the run may change that day's partitions.
 GIVEN_DAY = "+given-day"
-#: With the earlier rules: it loads other data than the newest date did, so it is no reload.
-OTHER_DATA = "+other-data"
+#: Runs from 0.7 and earlier may have this one.
+_OTHER_DATA = "+other-data"
 
 
 def uses_tick(text: str) -> bool:
@@ -21,7 +21,7 @@ def uses_tick(text: str) -> bool:
 
 def without_mark(request: str) -> str:
     """A request that is repeated later may get another mark, and is still the same request."""
-    return request.removesuffix(GIVEN_DAY).removesuffix(OTHER_DATA)
+    return request.removesuffix(GIVEN_DAY).removesuffix(_OTHER_DATA)
 
 
 def describe_missing_tick(workflow: str, partition: str, tick: str) -> str:

@@ -14,7 +14,6 @@ from grampus.domain.health.condition import Condition
 from grampus.domain.validation.dated_reads import check_reads, datasets_to_check
 from grampus.domain.validation.earlier_definitions import find_new_waits, implied_dates
 from grampus.domain.workflow import Workflow
-from grampus.ledger.runs.dataset_flow.earlier_rules import knows_earlier_rules
 from grampus.ledger.runs.dataset_flow.earlier_writers import find_built_on
 from grampus.ledger.runs.dataset_rows import latest_key
 from grampus.ledger.runs.earlier_versions import is_earlier_version
@@ -50,10 +49,8 @@ def read_earlier(queries: RunQueries, names: Sequence[str]) -> dict[str, Workflo
     return {name: read_definition(content) for name, content in rows}
 
 
-def list_earlier_users(queries: RunQueries, among: list[str] | None = None) -> list[str] | None:
-    """Returns those that may be affected, or None while the earlier rules still apply."""
-    if knows_earlier_rules(queries.database):
-        return None
+def list_earlier_users(queries: RunQueries, among: list[str] | None = None) -> list[str]:
+    """Returns those that may be affected."""
     names = None if among is None else as_json(among)
     return [name for (name,) in queries.database.query(_CANDIDATES, (names, _UNFILLED))]
 

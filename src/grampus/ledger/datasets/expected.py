@@ -5,16 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from functools import cache
 
-from grampus.domain.datasets.earlier_selection import Viewpoint
 from grampus.domain.datasets.expiry import DEFAULT_KEEP_MS, KEPT_FAILURES
 from grampus.domain.flow.elements import task_index
 from grampus.domain.schedules.schedule_names import workflow_of
-from grampus.ledger.datasets.earlier_retention import read_needed
-from grampus.ledger.runs.dataset_flow.earlier_rules import (
-    as_awaited,
-    find_viewpoint,
-    knows_earlier_rules,
-)
 from grampus.ledger.runs.dataset_flow.inputs import END, Input, Inputs, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import (
     FindGraph,
@@ -65,25 +58,19 @@ SELECT schedule, stale FROM tick_link WHERE used = ?1 AND last = first AND first
 SELECT schedule, stale FROM tick_link WHERE used = ?1 AND last > first AND last >= ?2
 AND first <= ?2
 """
-#: A version, or the partitions that a reader is going to select.
-_Need = VersionKey | Viewpoint
 
 
 def read_expected(db: Database, find_graph: FindGraph, name: str, trial: str, now: int) -> set[int]:
     latest = latest_key(db, name, trial)
-    needs = list(_of_runs(db, find_graph, latest))
+    keys = set(_of_runs(db, find_graph, latest))
     if not trial:
-        needs += _of_dates(db, find_graph, latest, now)
-    keys = {each for each in needs if isinstance(each, VersionKey)}
-    if not trial and knows_earlier_rules(db):
-        views = [each for each in needs if isinstance(each, Viewpoint)]
-        keys.update(VersionKey(name, "", each) for each in read_needed(db, name, views))
+        keys.update(_of_dates(db, find_graph, latest, now))
     sql = "SELECT DISTINCT name, trial, version FROM dataset_snapshot WHERE name = ?"
     keys.update(map(VersionKey._make, db.query(sql, (name,))))
     return {key.version for key in keys if key.trial == trial}
 
 
-def _of_runs(db: Database, find_graph: FindGraph, latest: VersionKey) -> Iterator[_Need]:
+def _of_runs(db: Database, find_graph: FindGraph, latest: VersionKey) -> Iterator[VersionKey]:
     values = latest.name, trial_of_line(latest.trial)
     tables = _BY_STATE if read_shape(db, latest) else _BY_DATASET
     unfinished = db.query(_UNFINISHED.format(tables), values)
@@ -96,23 +83,21 @@ def _of_runs(db: Database, find_graph: FindGraph, latest: VersionKey) -> Iterato
         for index in [index for (index,) in rows if task_index(index) in readers][:_MAX_READERS]:
             inputs = Inputs(db, read_levels(db, find_graph, run, index))
             yield find_expected(db, inputs, latest)
-            if read_shape(db, latest) and (view := find_viewpoint(db, inputs, latest.name)):
-                yield view
         if not latest.trial and db.one("SELECT 1 FROM run_tick WHERE run = ?", (run,)):
             inputs = Inputs(db, read_levels(db, find_graph, run, END))
             yield from _handed_on(db, inputs.before.get(latest.name, {}).values(), latest)
 
 
-def _handed_on(db: Database, inputs: Collection[Input], latest: VersionKey) -> Iterator[_Need]:
+def _handed_on(db: Database, inputs: Collection[Input], latest: VersionKey) -> Iterator[VersionKey]:
     """Yields what a date's dependents get, and the version by which `_RECENT_DATES` finds it."""
     if inputs:
         yield advance(db, inputs, latest)
         yield max(each.key for each in inputs)
-        if read_shape(db, latest):
-            yield Viewpoint({each.workflow: as_awaited(db, each) for each in inputs})
 
 
-def _of_dates(db: Database, find_graph: FindGraph, latest: VersionKey, now: int) -> Iterator[_Need]:
+def _of_dates(
+    db: Database, find_graph: FindGraph, latest: VersionKey, now: int
+) -> Iterator[VersionKey]:
     @cache
     def dependents(used: str) -> set[str]:
         return {workflow_of(schedule) for (schedule,) in db.query(_DEPENDENTS, (used,))}

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from grampus.domain.datasets.partition_states import ABSENT, EXPIRED
 from grampus.ledger.datasets.commands import SweepPartitions
-from grampus.ledger.runs.apply.datasets.earlier_outdating import remember_missed
 from grampus.ledger.runs.apply.datasets.stack_rows import release_unused
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import VersionKey
@@ -33,8 +32,6 @@ WHERE name = ?1 AND line = ?2 AND last >= ?3 AND last < ?5 AND first > ?4 AND co
 ORDER BY last, part, first LIMIT ?6
 """
 _OF_PARTITION = "WHERE name = ? AND line = ? AND part = ?"
-#: The version, date and run of a state that has outdated its readers.
-_Write = tuple[int, int | None, str]
 
 
 def needs_sweep(db: Database, now: int) -> bool:
@@ -78,22 +75,17 @@ def _expire_states(db: Database, deleted: VersionKey, limit: int) -> int:
     before = db.value(_NEAREST_KEPT.format("max", "<="), deleted) or 0
     after = db.value(_NEAREST_KEPT.format("min", ">="), deleted) or _END
     rows = db.query(_BETWEEN_KEPT, (*deleted, before, after, limit))
-    forgotten: dict[_Write, list[str]] = {}
     for part, first, _ in rows:
         sql = f"UPDATE dataset_partition SET content = {EXPIRED} {_OF_PARTITION} AND first = ?"
         db.execute(sql, (deleted.name, deleted.trial, part, first))
-        for write in _shorten_history(db, deleted.name, deleted.trial, part):
-            forgotten.setdefault(write, []).append(part)
-    for (version, date, run), parts in forgotten.items():
-        remember_missed(db, deleted._replace(version=version), parts, date, run)
+        _shorten_history(db, deleted.name, deleted.trial, part)
     release_unused(db, [content for _, _, content in rows])
     return len(rows)
 
 
-def _shorten_history(db: Database, name: str, line: str, part: str) -> list[_Write]:
+def _shorten_history(db: Database, name: str, line: str, part: str) -> None:
     """An expired state stays to tell a reader that what it should get is gone. That isn't needed
-    if one just before it counts for the same readers, or if the partition has been dropped.
-    Returns the real changes that this forgets."""
+    if one just before it counts for the same readers, or if the partition has been dropped."""
     sql = "SELECT first, content, workflow, coalesce(date, 0) FROM dataset_partition"
     states = db.query(f"{sql} {_OF_PARTITION} ORDER BY first", (name, line, part))
     is_gone = not line and all(content <= ABSENT for _, content, _, _ in states)
@@ -105,9 +97,7 @@ def _shorten_history(db: Database, name: str, line: str, part: str) -> list[_Wri
             needless.append((name, line, part, first))
         else:
             earliest[workflow] = date
-    sql = f"DELETE FROM dataset_partition {_OF_PARTITION} AND first = ?"
-    gone = [db.query(f"{sql} RETURNING first, concerns, top, outdates", key)[0] for key in needless]
-    return [(first, date, top) for first, date, top, outdates in gone if outdates and not line]
+    db.executemany(f"DELETE FROM dataset_partition {_OF_PARTITION} AND first = ?", needless)
 
 
 def _release_contents(db: Database, at: int) -> None:

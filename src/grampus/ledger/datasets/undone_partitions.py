@@ -8,7 +8,6 @@ from typing import NamedTuple
 from msgspec.structs import astuple
 
 from grampus.ledger.datasets.commands import Reversal
-from grampus.ledger.runs.dataset_flow.earlier_rules import knows_earlier_rules
 from grampus.ledger.runs.dataset_flow.replacements import read_replacer
 from grampus.ledger.runs.dataset_rows import PUT_THROUGH_API, VersionKey
 from grampus.ledger.runs.partition_rows import read_shape
@@ -50,7 +49,7 @@ def find_own_partitions(
 
     There are none if the undo also takes others' writes from a dataset that runs add to. It may be
     a cursor, which has to match the rows."""
-    if not run or knows_earlier_rules(db):
+    if not run:
         return {}
     written = db.query(f"{OWN_VERSIONS} SELECT name, version FROM own", (run,))
     found = {}

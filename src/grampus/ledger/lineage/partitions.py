@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from grampus.ledger.datasets.queries import UseView
-from grampus.ledger.runs.dataset_flow.earlier_rules import read_as_viewed
+from grampus.ledger.runs.partition_rows import read_given_partitions
 from grampus.ledger.runs.queries.queries import RunQueries
 
 _USERS = """
@@ -19,7 +19,7 @@ def read_source_versions(queries: RunQueries, run: str, use: UseView) -> list[in
     for workflow, version, index in users:
         graph = queries.graph(workflow, version)
         if graph is not None and graph.label(index) == use.task:
-            given = read_as_viewed(db, run, graph, index, use.name, is_write=use.writes)
+            given = read_given_partitions(db, run, graph, index, use.name, is_write=use.writes)
             if given is not None:
                 return sorted({each.version for each in given}, reverse=True)
     return [use.version]

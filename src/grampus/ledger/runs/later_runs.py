@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from grampus.ledger.runs.dataset_flow.earlier_rules import knows_earlier_rules
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
@@ -43,7 +42,7 @@ def successes_of_date(db: Database, workflow: str, tick: int) -> list[Succeeded]
 
 def why_superseded(db: Database, run: str, graph: Graph) -> str:
     """Returns why a run can't be retried, or "". An Airflow DAG's runs can always be cleared."""
-    if knows_earlier_rules(db) or graph.is_airflow:
+    if graph.is_airflow:
         return ""
     later, what = find_later_run(db, run)
     # An older run may merely have ended last. The newest one decides the state of the date.

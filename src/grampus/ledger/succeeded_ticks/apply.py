@@ -35,7 +35,6 @@ from grampus.ledger.runs.former_names import (
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.views import AS_IN_RUN
 from grampus.ledger.succeeded_ticks import run_links, tick_links
-from grampus.ledger.succeeded_ticks.earlier_reloads import record_early_reloads, record_reload
 from grampus.ledger.succeeded_ticks.events import DataWritten
 from grampus.ledger.succeeded_ticks.forgetting import forget_dates, is_hidden
 from grampus.ledger.tick_windows import coverage
@@ -58,8 +57,7 @@ _CHANGE_COVERAGE = frozenset({RunStarted, RunDeleted, TickDone, WorkflowApplied}
 _OBSERVED = frozenset({*_CHANGE_LINKS, RunFinished, TaskFinished, WorkflowDeleted, TickDone})
 _PRESENT_TICK = f"""
 SELECT iif(t.run IS NULL, '', {PRESENT_NAME}), t.tick, schedule, backfill,
-    EXISTS (SELECT 1 FROM period_name p WHERE p.workflow = {PRESENT_NAME}),
-    EXISTS (SELECT 1 FROM dataset_left l WHERE l.run = id)
+    EXISTS (SELECT 1 FROM period_name p WHERE p.workflow = {PRESENT_NAME})
 FROM run LEFT JOIN run_tick t ON t.run = id WHERE id = ?
 """
 
@@ -80,7 +78,6 @@ Follow = Callable[[RunTransaction, RunSubmitted | RunFinished | RunRetried, RunT
 def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> None:
     #: The run of the previous event, and its tick.
     run, of_run = "", None
-    has_written = False
     for event in events:
         if type(event) not in _OBSERVED:
             continue
@@ -90,13 +87,9 @@ def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> No
             _update_coverage(tx, event)
         if isinstance(event, (RunFinished, TaskFinished, RunRetried)):
             if event.run != run:
-                run, (of_run, has_written) = event.run, _read_tick(tx, event.run)
+                run, of_run = event.run, _read_tick(tx, event.run)
             if of_run is not None:
                 _on_change(tx, event, of_run, follow)
-                if has_written and isinstance(event, RunFinished):
-                    record_early_reloads(tx, event, of_run.workflow, of_run.tick)
-            elif has_written and not isinstance(event, RunRetried):
-                record_reload(tx, event)
         elif isinstance(event, RunSubmitted):
             if event.tick is not None and event.trial is UNSET and _counts(tx, event):
                 run, of_run = event.run, _keep_tick(tx, event, event.tick)
@@ -138,16 +131,14 @@ def _update_coverage(tx: RunTransaction, event: object) -> None:
             continue_schedules(tx, event.workflow)
 
 
-def _read_tick(tx: RunTransaction, run: str) -> tuple[RunTick | None, bool]:
-    """The same statement says whether the run has written a dataset."""
+def _read_tick(tx: RunTransaction, run: str) -> RunTick | None:
     if (row := tx.db.one(_PRESENT_TICK, (run,))) is None:
-        return None, False
+        return None
     workflow, tick, schedule, backfill = row[:4]
     tx.has_periods[run] = row[4]
-    has_written = row[5]
     if tick is None:
-        return None, has_written
-    return RunTick(workflow, tick, with_workflow(schedule, workflow), backfill), has_written
+        return None
+    return RunTick(workflow, tick, with_workflow(schedule, workflow), backfill)
 
 
 def _keep_tick(tx: RunTransaction, event: RunSubmitted, tick: int) -> RunTick:

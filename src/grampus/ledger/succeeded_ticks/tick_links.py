@@ -5,18 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from grampus.domain.schedules.needs import find_dependencies
-from grampus.domain.schedules.outdated import ANY_DATE, PARTITIONS
+from grampus.domain.schedules.outdated import PARTITIONS
 from grampus.domain.schedules.periods import QUARTER
 from grampus.domain.schedules.schedule_names import is_named, name_range, workflow_of
 from grampus.ledger.runs.apply.datasets.date_versions import hand_on
-from grampus.ledger.runs.apply.datasets.earlier_outdating import changed_meanwhile
 from grampus.ledger.runs.apply.datasets.link_names import MISSED
 from grampus.ledger.runs.apply.datasets.partition_links import IS_STILL_UNDONE
 from grampus.ledger.runs.apply.datasets.undoing import mark_if_undone
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.dataset_rows import VersionKey
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.partition_rows import as_json
 from grampus.ledger.succeeded_ticks.run_links import head_of, is_in_sub_run
 from grampus.storage.sqlite import Database
 
@@ -92,7 +89,7 @@ def keep_links(tx: RunTransaction, run: str, schedule: str, tick: int, name: str
         before = {via for via in {link[0] for link in links} if _leads_to(graph, via, index)}
         links = [link for link in links if link[0] in before]
     reads = [link for link in links if link[1].startswith(PARTITIONS)]
-    _keep_partition_links(tx, run, (name, tick, schedule), reads)
+    _keep_partition_links(tx, (name, tick, schedule), reads)
     ignored = order_only_names(tx, workflow)
     for via, used, first, last, seen in links:
         if used.startswith(PARTITIONS) or (used in ignored and not is_in_sub_run(via)):
@@ -109,26 +106,15 @@ def keep_links(tx: RunTransaction, run: str, schedule: str, tick: int, name: str
 
 def _keep_partition_links(
     tx: RunTransaction,
-    run: str,
     success: tuple[str, int, str],
     links: Iterable[tuple[str, str, int, int, int]],
 ) -> None:
     """Gives a success, by name, tick and schedule, these links of its run."""
-    groups: dict[tuple[VersionKey, int], list[tuple[str, str]]] = {}
-    for via, used, date, _, seen in links:
-        name = used.removeprefix(PARTITIONS).partition("/")[0]
-        groups.setdefault((VersionKey(name, "", seen), date), []).append((via, used))
-    for (key, date), group in groups.items():
-        names = sorted({used for _, used in group})
-        stale = set(names) if key.version == MISSED else set()
-        if not stale and date != ANY_DATE:
-            stale = changed_meanwhile(tx.db, run, key, date, names)
-        rows = [(via, used, tx.batch.revision if used in stale else 0) for via, used in group]
-        tx.db.execute(
-            "INSERT INTO tick_link SELECT ?1, ?2, ?3, value ->> 0, value ->> 1, ?4, ?4, value ->> 2"
-            " FROM json_each(?5)",
-            (*success, date, as_json(rows)),
-        )
+    rows = [
+        (*success, via, used, first, last, tx.batch.revision if seen == MISSED else 0)
+        for via, used, first, last, seen in links
+    ]
+    tx.db.executemany("INSERT INTO tick_link VALUES (?, ?, ?, ?, ?, ?, ?, ?)", rows)
 
 
 def _leads_to(graph: Graph, via: str, index: int) -> bool:

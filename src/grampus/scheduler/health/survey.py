@@ -119,8 +119,7 @@ class Survey:
         found = {name: x for name, x in (self._earlier or {}).items() if name not in changed}
         if changed or self._earlier is None:
             among = None if self._earlier is None else sorted(changed)
-            if (names := await self._query(list_earlier_users, among)) is None:
-                return []
+            names = await self._query(list_earlier_users, among)
             for name in await self._query(list_earlier_schedules, among):
                 if condition := await self._query(judge_earlier_ticks, name):
                     found[name] = condition

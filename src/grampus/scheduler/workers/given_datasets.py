@@ -16,11 +16,6 @@ from grampus.domain.datasets.records import describe_no_records, is_records, own
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.ledger.datasets.records import read_recording
 from grampus.ledger.runs.dataset_flow.dated_writers import DatedWriter, find_dated_writer
-from grampus.ledger.runs.dataset_flow.earlier_rules import (
-    has_earlier_rules,
-    knows_earlier_rules,
-    read_as_viewed,
-)
 from grampus.ledger.runs.dataset_flow.inputs import Inputs, read_levels
 from grampus.ledger.runs.dataset_flow.selection import describe_gone, why_too_late_to_add
 from grampus.ledger.runs.dataset_rows import (
@@ -153,17 +148,15 @@ def read_datasets(
         given = GivenDataset(
             name, base or key.version, content, trial, selectors,
             depth=depth or 0, is_also_written=use.is_also_written,
-            names_folders=use.writes_partitions and not knows_earlier_rules(db),
+            names_folders=use.writes_partitions,
         )  # fmt: skip
         if selectors or depth is not None or use.allows_missing:
             from grampus.scheduler.workers.given_partitions import with_partitions
 
-            is_earlier = has_earlier_rules(db, graph.workflow)
-            read = read_as_viewed if is_earlier else read_given_partitions
             if depth is not None and (writer := _find_rebuilder(queries, run, index, use)):
                 stored: list[StoredPartition] | None = writer.read_bases(key)
             else:
-                stored = read(db, run, graph, index, name, is_write=use.is_write)
+                stored = read_given_partitions(db, run, graph, index, name, is_write=use.is_write)
             find_near = partial(read_names_near, db, key)
             if why := _why_misspelled(db, run, use, key, selectors, stored):
                 return (), why

@@ -12,7 +12,6 @@ from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.run import TaskState
 from grampus.ids import content_hash
 from grampus.ledger.runs.dataset_flow.drafts import line_of
-from grampus.ledger.runs.dataset_flow.earlier_rules import knows_earlier_rules
 from grampus.ledger.runs.dataset_flow.earlier_writers import writes_latest
 from grampus.ledger.runs.dataset_flow.inputs import END, Level, path_of, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import FindGraph
@@ -124,7 +123,7 @@ def find_dated_writer(
 ) -> DatedWriter | None:
     """Returns None if the task builds on the newest state: without a date, in a trial, or with
     `@latest`. `index` may be END, or a task that only starts the writers."""
-    if knows_earlier_rules(db) or trial_of(db, run):
+    if trial_of(db, run):
         return None
     levels = read_levels(db, find_graph, run, index)
     graph, top = levels[0].graph, levels[-1].run

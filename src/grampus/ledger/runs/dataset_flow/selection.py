@@ -7,7 +7,6 @@ from typing import NamedTuple
 
 from grampus.domain.datasets.versions import version_name
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
-from grampus.ledger.runs.dataset_flow.earlier_rules import knows_earlier_rules
 from grampus.ledger.runs.dataset_flow.earlier_runs import has_unknown_input
 from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs, has_later_element
 from grampus.ledger.runs.dataset_flow.kept_readers import why_readers_differ
@@ -128,7 +127,7 @@ def why_too_late_to_add(db: Database, inputs: Inputs, key: VersionKey) -> str:
     if (why := _why_undone(db, inputs, key)) and is_run_guarded(db, inputs.levels[0].run):
         return why
     own, task = inputs.before.get(key.name, {}).get(inputs.workflow), inputs.levels[0]
-    if own is None or own.writer is None or key.trial or knows_earlier_rules(db):
+    if own is None or own.writer is None or key.trial:
         return ""
     is_same_map = own.writer.run == task.run and own.writer.idx == task_index(task.idx)
     if is_same_map or not inputs.is_repeated or read_shape(db, key):

@@ -16,7 +16,6 @@ from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Change, version_name
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState
-from grampus.ledger.runs.apply.datasets.earlier_reads import copy_view, record_view
 from grampus.ledger.runs.apply.datasets.handing_on import leave, record_seen
 from grampus.ledger.runs.apply.datasets.named_partitions import (
     has_other_element_read,
@@ -32,7 +31,6 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, ReportAttempt
 from grampus.ledger.runs.dataset_flow.dated_writers import find_dated_writer
 from grampus.ledger.runs.dataset_flow.drafts import line_of
-from grampus.ledger.runs.dataset_flow.earlier_rules import has_earlier_rules, knows_earlier_rules
 from grampus.ledger.runs.dataset_flow.inputs import Inputs, lacks_period, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
 from grampus.ledger.runs.dataset_flow.replacements import find_hidden_base
@@ -120,10 +118,7 @@ def give_versions(
         may_begin = key.version or in_full(task.reads[name]).allow_missing
         if may_begin or read_selectors(db, run, index, empty_key(name)):
             _record_use(tx, run, reader, key, (round, at, 0, 0, 0))
-            if has_earlier_rules(db, graph.workflow):
-                record_view(tx, run, graph, reader, key)
-            else:
-                link_named_partitions(tx, run, reader, key)
+            link_named_partitions(tx, run, reader, key)
 
 
 def _withdraw_order_warning(tx: RunTransaction, run: str, index: int, name: str) -> None:
@@ -142,7 +137,7 @@ def _select(
     if latest.name in as_latest or read_ordering(tx.db, graph, run) is None:
         return latest
     levels, choice = read_levels(tx.db, tx.find_graph, run, index), None
-    if not writes and read_shape(tx.db, latest) and not has_earlier_rules(tx.db, graph.workflow):
+    if not writes and read_shape(tx.db, latest):
         choice = Choice(latest)  # Rule 1.
     elif not writes:
         choice = choose_from_snapshot(tx, levels, latest.name)
@@ -210,8 +205,6 @@ def inherit_versions(tx: RunTransaction, at: int, run: str, graph: Graph, source
         for name in sorted(task.reads) if task.name in before.index else ():
             if key := read_given(tx.db, source, before.index[task.name], name):
                 _record_use(tx, run, index, key, (0, at, 0, 0, 0))
-                if knows_earlier_rules(tx.db):
-                    copy_view(tx.db, (source, before.index[task.name]), run, index)
 
 
 def release_datasets(tx: RunTransaction, session: int, n: int) -> None:

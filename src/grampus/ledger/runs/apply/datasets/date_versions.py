@@ -6,7 +6,6 @@ from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.ledger.runs.apply.datasets.handing_on import RUN_HISTORY
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.inputs import END, SKIPPED, Input, Inputs, read_levels
-from grampus.ledger.runs.dataset_flow.writes import IS_DATED
 from grampus.ledger.runs.dataset_rows import VersionKey
 
 _ANY_DATASET, _OR_SKIP = "SELECT 1 FROM dataset", " UNION ALL SELECT 1 FROM dataset_skip"
@@ -23,10 +22,6 @@ WHERE {_OWN} AND name = ?
 _RELOADED = f"""
 SELECT name, max(version), top FROM tick_version WHERE {_OWN} AND before_reload IS NOT NULL
 GROUP BY name
-"""
-_LATER_DATE_BETWEEN = f"""
-SELECT 1 FROM dataset_write w WHERE name = ? AND workflow = ? AND tick > ? AND version > ?
-AND version <= ? AND {IS_DATED} LIMIT 1
 """
 #: A date that has built on the load keeps what it made of it. Its readers get a warning.
 _PASS_DOWN = """
@@ -69,21 +64,6 @@ def hand_on(
         if (own := _read_own(tx, used, tick).get(name, version)) < version:
             reload = Input(VersionKey(name, "", version), workflow_of(used), tick, top)
             _reload(tx, used, own, reload)
-
-
-def reload_date(tx: RunTransaction, run: str, date: int, used: str) -> bool:
-    """Lets a date hand on what a run by hand has written. Returns True if that is any newer."""
-    workflow, _, task = used.partition("/")
-    earlier, has_changed = _read_own(tx, used, date), False
-    for each in _read_before(tx, run, task):
-        name, _, version = each.key
-        if each.writer is None or name not in earlier or version < earlier[name]:
-            continue
-        if tx.db.one(_LATER_DATE_BETWEEN, (name, workflow, date, earlier[name], version)):
-            continue
-        _reload(tx, used, earlier[name], each._replace(tick=date))
-        has_changed = has_changed or version > earlier[name]
-    return has_changed
 
 
 def _reload(tx: RunTransaction, used: str, replaced: int, new: Input) -> None:

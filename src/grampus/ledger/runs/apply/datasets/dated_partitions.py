@@ -12,7 +12,6 @@ from grampus.domain.datasets.options import write_in_full
 from grampus.domain.datasets.runs_by_hand import GIVEN_DAY, describe_missing_tick, uses_tick
 from grampus.ledger.runs.apply.datasets.partition_commits import Commit, find_overwritten
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.dataset_flow.earlier_rules import has_earlier_rules
 from grampus.ledger.runs.dataset_flow.inputs import END, Level, read_levels
 from grampus.ledger.runs.dataset_flow.writes import has_date, has_mark, how_started
 from grampus.ledger.runs.dataset_rows import trial_of_line
@@ -39,7 +38,7 @@ def read_dates(db: Database, workflow: str, name: str, parts: Collection[str]) -
 
 def why_needs_tick(tx: RunTransaction, run: str, index: int, commit: Commit) -> str:
     """Returns why a run by hand may not make these changes, or ""."""
-    db, top = tx.db, find_top(tx, run, commit)
+    db, top = tx.db, _find_top(tx, run, commit)
     if top is None or has_date(db, top.run) or how_started(db, top.run) != "by hand":
         return ""
     task = read_levels(db, tx.find_graph, run, index)[0].graph.task(index)
@@ -54,9 +53,8 @@ def why_needs_tick(tx: RunTransaction, run: str, index: int, commit: Commit) -> 
     return describe_missing_tick(workflow, f"{commit.name}/{parts[0]}", tick)
 
 
-def find_top(tx: RunTransaction, run: str, commit: Commit) -> Level | None:
-    """Returns None for a trial, and for a run that has the earlier rules."""
+def _find_top(tx: RunTransaction, run: str, commit: Commit) -> Level | None:
+    """Returns None for a trial."""
     if trial_of_line(commit.line):
         return None
-    top = read_levels(tx.db, tx.find_graph, run, END)[-1]
-    return None if has_earlier_rules(tx.db, top.graph.workflow) else top
+    return read_levels(tx.db, tx.find_graph, run, END)[-1]

@@ -1,4 +1,4 @@
-"""Turns the partitions that a reader names into links, such as `#sales/day=5`. Needs version 13."""
+"""Turns the partitions that a reader names into links, such as `#sales/day=5`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from grampus.domain.datasets.options import read_key
 from grampus.domain.datasets.partition_names import takes_all, with_parents
 from grampus.domain.flow.elements import element_index
-from grampus.domain.schedules.outdated import PARTITIONS
+from grampus.domain.schedules.outdated import ANY_DATE, PARTITIONS
 from grampus.ledger.runs.dataset_flow.inputs import Level
 from grampus.ledger.runs.dataset_rows import VersionKey, read_selectors_of_reader
 from grampus.ledger.runs.partition_rows import as_json
@@ -35,7 +35,7 @@ def read_named(db: Database, reader: Level, name: str) -> Sequence[str]:
 
 
 def link_reader(
-    db: Database, run: str, via: str, seen: VersionKey, selectors: Sequence[str], date: int
+    db: Database, run: str, via: str, seen: VersionKey, selectors: Sequence[str]
 ) -> None:
     prefix = PARTITIONS + seen.name
     sql = f"DELETE FROM run_link WHERE run = ?2 AND via = ?3 AND {OF_DATASET}"
@@ -43,7 +43,7 @@ def link_reader(
     names = [f"{prefix}/{each}" for each in (["*"] if takes_all(selectors) else selectors)]
     db.execute(
         "INSERT OR IGNORE INTO run_link SELECT ?1, ?2, value, ?3, ?3, ?4, '' FROM json_each(?5)",
-        (run, via, date, seen.version, as_json(names)),
+        (run, via, ANY_DATE, seen.version, as_json(names)),
     )
 
 

@@ -59,7 +59,7 @@ def link_named_partitions(tx: RunTransaction, run: str, reader: int, key: Versio
     if key.name in levels[0].graph.latest_of(reader) or not has_date(db, top):
         return
     if selectors := read_named(db, levels[0], key.name):
-        link_reader(db, top, path_of(levels), key, _add_shapes(db, key.name, selectors), ANY_DATE)
+        link_reader(db, top, path_of(levels), key, _add_shapes(db, key.name, selectors))
 
 
 def has_other_element_read(db: Database, run: str, task: int, element: int) -> bool:

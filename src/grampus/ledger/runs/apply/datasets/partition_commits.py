@@ -15,13 +15,6 @@ from grampus.domain.datasets.partition_states import ABSENT
 from grampus.domain.datasets.partitions import DATA_BYTES
 from grampus.domain.datasets.versions import Content
 from grampus.ids import content_hash
-from grampus.ledger.runs.apply.datasets.earlier_outdating import (
-    StateGroups,
-    Writer,
-    Written,
-    group_states,
-    outdate_readers,
-)
 from grampus.ledger.runs.apply.datasets.named_partitions import outdate_naming_dates
 from grampus.ledger.runs.apply.datasets.partition_links import (
     outdate_all_readers,
@@ -35,7 +28,6 @@ from grampus.ledger.runs.apply.datasets.versions import (
     insert_version,
 )
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.dataset_flow.earlier_rules import knows_earlier_rules
 from grampus.ledger.runs.dataset_flow.writes import has_date
 from grampus.ledger.runs.dataset_rows import (
     VersionKey,
@@ -59,11 +51,8 @@ from grampus.storage.sqlite import Database
 #: The ID of each partition's new content, or ABSENT.
 Changes = Mapping[str, int]
 
-_FINGERPRINT_BYTES = 32
 _BEFORE = f"""
-SELECT json_group_object(
-    p.part, json_array(p.content, coalesce(p.date, 0), coalesce(p.concerns, 0))
-)
+SELECT json_group_object(p.part, p.content)
 FROM json_each(?4) j CROSS JOIN dataset_partition p INDEXED BY sqlite_autoindex_dataset_partition_1
 ON p.name = ?1 AND p.line = ?2 AND p.part = j.value WHERE {IN_VERSION}
 """
@@ -84,7 +73,7 @@ WHERE name = ?1 AND line = ?2 AND part IN (SELECT value FROM json_each(?4)) AND 
 """
 _INSERT = """
 INSERT INTO dataset_partition
-SELECT ?1, ?2, key, ?3, NULL, value, ?5, ?6, ?7, ?8, ?9, ?10, ?3, ?11 FROM json_each(?4)
+SELECT ?1, ?2, key, ?3, NULL, value, ?5, ?6, ?7, ?8, ?9, ?10, ?3, NULL FROM json_each(?4)
 """
 _INHERIT_ORIGINS = """
 UPDATE dataset_partition AS n INDEXED BY dataset_partition_by_first SET origin = (
@@ -106,9 +95,6 @@ class _Difference(msgspec.Struct, gc=False):
     content: int
     old: _Files
     new: _Files
-    #: `date` and `concerns` of the state that it replaces, or None if the partition is new.
-    old_date: int | None
-    concerned: int | None
 
 
 class Commit(NamedTuple):
@@ -173,28 +159,27 @@ def describe_unpartitioned(name: str) -> str:
     return f"dataset {name} isn't partitioned. To change that: grampus dataset convert {name}"
 
 
-def _read_before(db: Database, base: VersionKey, changes: Changes) -> dict[str, list[int]]:
-    """Returns `content`, `date` and `concerns` of the partitions that exist."""
+def _read_before(db: Database, base: VersionKey, changes: Changes) -> dict[str, int]:
+    """Returns the ID of the content of each partition that exists."""
     found, names = {}, as_json(list(changes))
     for layer in read_layers(db, base):
         found.update(msgspec.json.decode(db.value(_BEFORE, (*layer, names))))
-    return {part: state for part, state in found.items() if state[0] != ABSENT}
+    return {part: id for part, id in found.items() if id != ABSENT}
 
 
 def _count_added(before: Mapping[str, object], changes: Changes) -> int:
     return sum((id != ABSENT) - (part in before) for part, id in changes.items() if part != LOOSE)
 
 
-def _compare(db: Database, before: Mapping[str, list[int]], changes: Changes) -> list[_Difference]:
-    ids = as_json([*changes.values(), *(id for id, _, _ in before.values())])
-    length = _FINGERPRINT_BYTES if knows_earlier_rules(db) else DATA_BYTES
-    contents = msgspec.json.decode(db.value(_CONTENTS, (ids, length)), type=dict[int, _Files])
+def _compare(db: Database, before: Changes, changes: Changes) -> list[_Difference]:
+    ids = as_json([*changes.values(), *before.values()])
+    contents = msgspec.json.decode(db.value(_CONTENTS, (ids, DATA_BYTES)), type=dict[int, _Files])
     contents[ABSENT] = _Files()
     differences = []
     for part, id in changes.items():
-        old, date, concerned = before.get(part) or (ABSENT, None, None)
+        old = before.get(part, ABSENT)
         if contents[old].identity != contents[id].identity:
-            differences.append(_Difference(part, id, contents[old], contents[id], date, concerned))
+            differences.append(_Difference(part, id, contents[old], contents[id]))
     return differences
 
 
@@ -263,24 +248,15 @@ def _add_states(
     db, sql = tx.db, "SELECT workflow, top, tick FROM dataset_write WHERE name = ? AND version = ?"
     workflow, top, tick = ("", "", 0) if key.trial else db.one(sql, (key.name, key.version))
     is_dated = has_date(db, top)
-    has_earlier_readers = knows_earlier_rules(db)
-    groups: StateGroups = {}
-    if has_earlier_readers:
-        written = {each.part: _as_written(commit, each, top) for each in differences}
-        groups = group_states(db, key.name, top, tick, written)
-    else:
-        for each in differences:
-            kind = tick if is_dated else None, None, _is_change(commit, each, top)
-            groups.setdefault(kind, {})[each.part] = each.content
+    by_outdating: dict[bool, dict[str, int]] = {}
+    for each in differences:
+        by_outdating.setdefault(_is_change(commit, each, top), {})[each.part] = each.content
     db.execute(_CLOSE, (*key, as_json([each.part for each in differences])))
-    for (date, concerns, outdates), ids in groups.items():
-        state = at, workflow, top, date, is_dated, outdates, concerns
+    for outdates, ids in by_outdating.items():
+        state = at, workflow, top, tick if is_dated else None, is_dated, outdates
         db.execute(_INSERT, (*key, as_json(ids), *state))
-        if has_earlier_readers and outdates and not key.trial:
-            outdate_readers(tx, key.name, ids, concerns, Writer(workflow, tick, date or 0))
-    if not key.trial:
-        if changed := [each.part for each in differences if _is_change(commit, each, top)]:
-            outdate_naming_dates(tx, key.name, changed, top)
+    if not key.trial and True in by_outdating:
+        outdate_naming_dates(tx, key.name, list(by_outdating[True]), top)
 
 
 def _is_change(commit: Commit, change: _Difference, top: str) -> bool:
@@ -290,12 +266,6 @@ def _is_change(commit: Commit, change: _Difference, top: str) -> bool:
     if change.content == ABSENT:
         return commit.goes_back or top != ""
     return change.old.fingerprint != change.new.fingerprint
-
-
-def _as_written(commit: Commit, change: _Difference, top: str) -> Written:
-    is_change = _is_change(commit, change, top)
-    is_emptied = is_change and change.content == ABSENT and not commit.goes_back
-    return Written(change.content, change.old_date, change.concerned, is_change, is_emptied)
 
 
 def plan_going_back(

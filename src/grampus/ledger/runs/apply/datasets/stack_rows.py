@@ -15,7 +15,6 @@ from grampus.domain.datasets.layers import (
 from grampus.domain.datasets.partition_states import ABSENT
 from grampus.domain.schedules.outdated import OVERRULED, UNDONE
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.dataset_flow.earlier_rules import knows_earlier_rules
 from grampus.ledger.runs.dataset_rows import VersionKey, trial_of_line
 from grampus.ledger.runs.partition_rows import as_json, read_content_ids
 from grampus.ledger.runs.partition_stacks import (
@@ -32,10 +31,8 @@ _MANY_LAYERS = 1_000
 _IF_UNUSED = """
 INSERT OR IGNORE INTO partition_unused SELECT j.value FROM json_each(?) j WHERE j.value > 0
 AND NOT EXISTS (SELECT 1 FROM dataset_partition WHERE content = j.value AND content > 0)
+AND NOT EXISTS (SELECT 1 FROM partition_write WHERE content = j.value AND content > 0)
 """
-_IN_NO_LAYER = (
-    "AND NOT EXISTS (SELECT 1 FROM partition_write WHERE content = j.value AND content > 0)"
-)
 _OF_LINE = "partition_write WHERE name = ? AND line = ?"
 _DELETE = f"DELETE FROM {_OF_LINE} AND part = ? AND position >= ?"
 _INSERT = f"INSERT INTO partition_write VALUES (?, ?, ?, ?, {', '.join('?' * len(STORED))})"
@@ -166,5 +163,4 @@ def delete_stacks(tx: RunTransaction, name: str, line: str) -> None:
 
 def release_unused(db: Database, contents: Iterable[int]) -> None:
     """Leaves those of the contents to the sweep that no state and no layer needs."""
-    sql = _IF_UNUSED if knows_earlier_rules(db) else _IF_UNUSED + _IN_NO_LAYER
-    db.execute(sql, (as_json(sorted(contents)),))
+    db.execute(_IF_UNUSED, (as_json(sorted(contents)),))

@@ -9,7 +9,6 @@ from grampus.ledger.runs.apply.datasets.dated_commits import (
     plan_commit,
     plan_withdrawal,
 )
-from grampus.ledger.runs.apply.datasets.earlier_overwrites import warn_of_later_dates
 from grampus.ledger.runs.apply.datasets.handing_on import leave
 from grampus.ledger.runs.apply.datasets.partition_commits import Commit, add_partitions
 from grampus.ledger.runs.apply.datasets.replaced_versions import add_replacement
@@ -17,7 +16,6 @@ from grampus.ledger.runs.apply.datasets.versions import Source, add_version
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.dated_writers import DatedWriter, find_dated_writer
 from grampus.ledger.runs.dataset_flow.drafts import line_of
-from grampus.ledger.runs.dataset_flow.earlier_rules import knows_earlier_rules
 from grampus.ledger.runs.dataset_flow.inputs import END
 from grampus.ledger.runs.dataset_flow.ordering import read_ordering
 from grampus.ledger.runs.dataset_flow.replacements import find_own_version, read_replacer
@@ -36,8 +34,6 @@ def commit_partitions(
 ) -> int | None:
     """Returns the new version, or None if nothing has changed."""
     if (writer := _begin(tx, run, index, commit.name)) is None:
-        if knows_earlier_rules(tx.db):
-            warn_of_later_dates(tx, run, index, commit)
         return add_partitions(tx, commit, source)
     plan = plan_commit(tx.db, writer, commit)
     return commit_stacks(tx, writer.layer, commit._replace(changes={}), plan, source)

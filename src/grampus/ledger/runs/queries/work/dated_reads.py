@@ -20,7 +20,6 @@ from grampus.domain.flow.own_partitions import (
 from grampus.domain.validation.earlier_definitions import implied_dates
 from grampus.domain.workflow import Schedule
 from grampus.ledger.runs.dataset_flow.drafts import line_of
-from grampus.ledger.runs.dataset_flow.earlier_rules import has_earlier_rules
 from grampus.ledger.runs.dataset_flow.inputs import read_levels
 from grampus.ledger.runs.dataset_flow.writes import has_date
 from grampus.ledger.runs.dataset_rows import VersionKey, latest_key
@@ -42,7 +41,7 @@ def find_dated_reads(
     queries: RunQueries, graph: Graph, run: str, index: int, *, only_bare: bool = False
 ) -> list[DatedRead]:
     """Returns none for a run without a date."""
-    if not graph.has_datasets or has_earlier_rules(queries.database, graph.workflow):
+    if not graph.has_datasets:
         return []
     db, task = queries.database, graph.workflow.tasks[task_index(index)]
     reads = {
