@@ -17,6 +17,7 @@ from grampus.api.http.request_guard import allowed_hosts
 from grampus.api.run_notifier import MAX_STREAMS
 from grampus.consensus.interfaces import Stopped
 from grampus.errors import GrampusError, OutcomeUnknown, Overloaded
+from grampus.ledger.versions import OLDEST_APPLIED
 from tests.integration.api_node import TOKEN, TOKEN_FILE, Node, play, play_live, problem_of, shell
 from tests.support.waiting_async import until
 
@@ -147,10 +148,10 @@ def test_head_is_get_without_its_body(tmp_path: Path) -> None:
 def test_a_lone_node_is_a_member_of_the_version_that_its_ledger_has(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         told = (await node.client.get("/api/v1/cluster")).json()
-        assert [each["apply_version"] for each in told["members"]] == [14]
-        assert told["apply_version"] == 14
+        assert [each["apply_version"] for each in told["members"]] == [OLDEST_APPLIED]
+        assert told["apply_version"] == OLDEST_APPLIED
 
-    play(tmp_path, scenario, version=14)
+    play(tmp_path, scenario, version=OLDEST_APPLIED)
 
 
 def test_what_is_not_there_is_a_problem_document_too(tmp_path: Path) -> None:

@@ -45,7 +45,7 @@ def test_what_the_cluster_cannot_read_yet_is_refused_with_the_reason(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     slots = required_version.Feature(
-        15, "Task.slots", "slots of tasks", lambda w: w.tasks[0].slots > 1
+        versions.newest(), "Task.slots", "slots of tasks", lambda w: w.tasks[0].slots > 1
     )
     monkeypatch.setattr(required_version, "NEW_FEATURES", (slots,))
 
@@ -59,7 +59,7 @@ def test_what_the_cluster_cannot_read_yet_is_refused_with_the_reason(
         await node.proposer.propose(RaiseVersion(1, versions.newest()))  # type: ignore[arg-type]
         assert (await node.apply(definition))["version"] == 2
 
-    play(tmp_path, scenario, version=14)
+    play(tmp_path, scenario, version=versions.OLDEST_APPLIED)
 
 
 def test_mentioned_tasks_become_upstream_whatever_the_client_forgot(tmp_path: Path) -> None:

@@ -8,14 +8,13 @@ from datetime import UTC, datetime
 import pytest
 
 from grampus.domain.datasets.partitions import Partition, PartitionChange
-from grampus.domain.datasets.runs_by_hand import GIVEN_DAY, OTHER_DATA
+from grampus.domain.datasets.runs_by_hand import GIVEN_DAY
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import (
     DatasetWrite,
     Param,
     Schedule,
     Shell,
-    StartWorkflow,
     Task,
     Workflow,
 )
@@ -110,40 +109,6 @@ def test_it_may_run_if_you_give_the_day(loaded, client, mark_of, options):
 def test_it_starts_unless_its_names_show_the_overlap(loaded, client, mark_of, date, task):
     loaded(date, task, data_rules=3)
     assert mark_of(client.submit("sales")) == ""
-
-
-@pytest.mark.parametrize(
-    ("date", "text", "is_other"),
-    [
-        ("2027-01-04", "{{ tick.start.date }}", True),
-        ("2027-01-04", "{{ tick.covered }}", True),
-        ("2027-01-04", "{{ tick.date }} {{ tick.end.yesterday }}", False),
-        ("2027-01-03", "{{ tick.date }}", True),
-        ("2027-01-03", "{{ tick.end.date | floor('mo') }}", True),
-        ("2027-01-03", "{{ tick.year }}-{{ tick.month }}", False),
-        ("2026-12-31", "{{ tick.year }}", True),
-        ("2027-01-03", "{{ tick.iso }} {{ tick.end }} {{ tick.timestamp }}", False),
-        ("2027-01-03", "tick.start", False),
-    ],
-)
-@pytest.mark.parametrize("is_called", [False, True])
-def test_under_the_earlier_rules_other_days_make_it_no_reload(
-    node,  # noqa: F811
-    loaded,
-    client,
-    mark_of,
-    date,
-    text,
-    is_other,
-    is_called,
-    monkeypatch,
-):
-    monkeypatch.setattr("grampus.api.requests.runs_by_hand.has_earlier_rules", lambda *_: True)
-    task = copy("*", f"echo {text}")
-    publish(node, Workflow("inner", (task,)))
-    loaded(date, Task("call", StartWorkflow("inner")) if is_called else task)
-    assert mark_of(client.submit("sales")) == (OTHER_DATA if is_other else "")
-    assert mark_of(client.submit("sales", tick=date)) == ""
 
 
 def test_a_batch_has_the_same_rules_and_can_be_repeated(loaded, client, mark_of):

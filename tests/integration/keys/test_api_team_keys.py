@@ -12,11 +12,8 @@ from grampus.cluster.server_side.server import ClusterServer
 from grampus.domain.access.roles import Grant, Role
 from grampus.domain.cluster.session_deadline import LIFETIME_INSTANCE
 from grampus.ledger.access.commands import GrantRole
-from grampus.ledger.access.scopes import list_with_all_keys
-from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.versions import newest
 from tests.integration.api_node import Node, play, play_live, problem_of, shell
-from tests.integration.api_team import Stream, add_user, begin_task, service, upgrade
+from tests.integration.api_team import Stream, add_user, begin_task, upgrade
 from tests.integration.keys.test_api_short_path import ask, batching, request, status
 
 
@@ -106,29 +103,6 @@ def test_a_new_team_closes_its_names_on_the_short_path_too(tmp_path: Path) -> No
             assert status(await ask(client, request("PUT", "/etl_x", anna.token))) == 200
 
     play_live(tmp_path, scenario)
-
-
-def test_what_ran_before_the_upgrade_keeps_all_keys_until_it_is_deployed(tmp_path: Path) -> None:
-    async def scenario(node: Node) -> None:
-        await node.staff()
-        await add_user(node, "anna", "author", "etl_*")
-        max = await add_user(node, "max", "author", "ml_*")
-        definitions = [shell("ml_fit"), service("ml_web")]
-        for each in definitions:
-            await max.apply(each)
-        old = await begin_task(node, await max.start("ml_fit"))
-        await old.do("PUT", "/kv//etl_config/dsn", b"1")
-        await node.proposer.propose(RaiseVersion(1, newest()))
-        await max.do("POST", "/services/ml_web/restart")
-        assert await node.reads.query(list_with_all_keys) == ["ml_fit", "ml_web"]
-        for each in definitions:
-            await max.apply(each)
-        assert await node.reads.query(list_with_all_keys) == []
-        await old.get("/kv//etl_config/dsn")
-        new = await begin_task(node, await max.start("ml_fit"))
-        problem_of(await new.send("GET", "/kv//etl_config/dsn"), 403, "forbidden")
-
-    play(tmp_path, scenario, version=14)
 
 
 @pytest.fixture

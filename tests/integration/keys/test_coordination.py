@@ -30,7 +30,6 @@ from grampus.errors import (
     WritesNotSent,
 )
 from grampus.http_client.connections import ExchangeFailed, NotConnected
-from grampus.ledger.versions import OLDEST_APPLIED
 from grampus.sdk.coordination import background, key_store, registration, write_queue
 from grampus.sdk.sessions import end_session
 from tests.integration.cli_node import caller, found
@@ -205,19 +204,14 @@ def test_a_program_can_register_before_the_servers_are_up(client, wire):
     assert [each.key for each in client.kv.members("s").wait()] == [entry.key]
 
 
-@pytest.mark.parametrize(
-    ("version", "expected"), [(None, "POST"), (OLDEST_APPLIED, "POST POST PUT")]
-)
-def test_registering_takes_one_request_unless_a_server_is_older(
-    tmp_path, monkeypatch, version, expected
-):
-    with found(tmp_path, monkeypatch, version), Client(timeout=PATIENCE) as client:
+def test_registering_takes_one_request(tmp_path, monkeypatch):
+    with found(tmp_path, monkeypatch), Client(timeout=PATIENCE) as client:
         methods, send = [], client._transport.request
         monkeypatch.setattr(
             client._transport, "request", lambda *a, **k: methods.append(a[0]) or send(*a, **k)
         )
         with client.kv.register("search", "a:1", ttl=60) as registered:
-            assert " ".join(methods[:3]) == expected
+            assert methods == ["POST"]
             assert registered.registered
             assert client.kv.get(registered.key).value == b"a:1"
         assert list(client.kv.range("/members/")) == []

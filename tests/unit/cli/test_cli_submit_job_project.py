@@ -1,13 +1,11 @@
 """Which packages a submitted job gets from its project, and which files uv needs for that."""
 
-from types import SimpleNamespace
-
 import pytest
 
-from grampus.cli.submit.job_project import for_cluster, with_checkout, with_packages
+from grampus.cli.submit.job_project import with_checkout, with_packages
 from grampus.cli.submit.sent_files import SentFiles
 from grampus.domain.workflow import Shell, Task
-from grampus.errors import UsageError, VersionMismatch
+from grampus.errors import UsageError
 from grampus.sdk.tracing.uv_projects import (
     is_package,
     is_uv_project,
@@ -104,17 +102,6 @@ def test_the_python_of_a_job(tmp_path, files, python, requires):
 def test_a_python_that_no_worker_could_provide_is_refused(tmp_path, task, python):
     with pytest.raises(UsageError, match="--python"):
         with_packages(task, sent(tmp_path, {}), "python", python)
-
-
-def test_a_cluster_that_is_not_upgraded_gets_no_python_to_install():
-    def cluster(version):
-        return SimpleNamespace(get=lambda path, kind: kind(version))
-
-    task = {"requires": ["numpy", "python>=3.12", "--constraint python==3.13.*"]}
-    assert for_cluster(task, cluster(15), is_asked_for=True) == task
-    assert for_cluster(task, cluster(14), is_asked_for=False) == {"requires": ["numpy"]}
-    with pytest.raises(VersionMismatch, match="its own Python"):
-        for_cluster(task, cluster(14), is_asked_for=True)
 
 
 def test_local_paths_and_versions_leave_out_grampus_and_the_project():

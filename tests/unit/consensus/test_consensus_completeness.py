@@ -32,10 +32,7 @@ def row(name, state="follows", role="voter", **more):
         (row("b"), FileReport(), False),
         (row("b"), FileReport(NOW + 1), False),
         (row("b", "silent"), FileReport(NOW), False),
-        (row("b", apply_version=15), None, False),
-        (row("b", apply_version=14), None, True),
-        (row("b", apply_version=14, lacks=5), None, True),
-        (row("b", apply_version=14, lacks=6), None, False),
+        (row("b"), None, False),
     ],
 )
 def test_who_is_complete_while_five_files_are_lost(member, report, is_complete):

@@ -323,29 +323,3 @@ def test_a_run_by_hand_is_no_reload_and_readers_warn(rules):
     assert text == "december"
     assert f"{run}, started by hand" in warning
     assert "with --tick" in warning
-
-
-@pytest.mark.parametrize(
-    ("rules", "date", "text", "warns"),
-    [(3, 1, "old", True), (3, 1, "late~1", False), (3, 2, "new", False)],
-)
-def test_before_the_raise_overwriting_what_a_later_date_wrote_warns(rules, date, text, warns):
-    site = TableSite(version=14)
-    site.publish("load", writes("*"), data_rules=rules)
-    site.play("load", 2_000, {"day=1": "late", "day=2": "two"})
-    run = site.play("load", date * 1_000 + 1, {"day=1": text})
-    expected = (
-        "it has overwritten what a later date wrote to sales/day=1. If that had newer rows, load it"
-        " again: grampus run start load --tick 1970-01-01T00:00:02Z"
-    )
-    assert site.warnings(run) == ([expected] if warns else [])
-    site.put_some({"day=1": "fixed by hand"})
-    again = site.play("load", date * 1_000 + 1, {"day=1": "again"})
-    assert site.warnings(again) == ([expected] if date == 1 else [])
-
-
-def test_that_warning_names_the_latest_date_that_has_written_there():
-    site = TableSite(version=14)
-    site.publish("load", writes("*"), **NEW)
-    *_, run = (site.play("load", date, {"month=1": str(date)}) for date in (9_000, 8_000, 7_000))
-    assert site.warnings(run)[0].endswith("--tick 1970-01-01T00:00:09Z")

@@ -5,10 +5,9 @@ from __future__ import annotations
 import pytest
 
 from grampus.domain.flow.calls import Call, Changes, NewCall
-from grampus.domain.workflow import Param, Python, Schedule, StartWorkflow, Task
+from grampus.domain.workflow import Python, Schedule, StartWorkflow, Task
 from grampus.ledger.calls.commands import AddCalls
 from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.runs.commands import DeleteRun, SubmitRun
 from grampus.ledger.runs.flow_commands import DecideTasks, Decision
 from grampus.ledger.versions import newest
 from tests.support.worlds.datasets_site import Site, change, reader, writer
@@ -24,11 +23,6 @@ def load_and_mail(*tasks, site=None, **options):
     site.publish("w", *(tasks or [writer()]), **options)
     site.publish("mail", reader(), schedule=Schedule(after=("w",)))
     return site
-
-
-def with_reloads(*tasks, **options):
-    """Only the earlier data rules record reloads, but those stay in the ledger."""
-    return load_and_mail(*tasks, site=Site(version=14), **options)
 
 
 def upgrade(site):
@@ -55,89 +49,6 @@ def test_going_back_only_warns_the_readers_whose_data_it_took_back():
     site.go_back(2)
     assert [mailed(site, date) for date in (1, 2)] == [("day1", ""), ("day2", "")]
     assert "shop@5 (which went back to shop@2)" in mailed(site, 3)[1]
-
-
-def test_a_reload_outlives_its_run_and_a_rerun_that_reuses_the_writer():
-    site = with_reloads(writer(), CHECK)
-    run = play(site, "w", 1, "bad", None)
-    site.do(DeleteRun(site.now, by_hand(site, "good", None)))
-    upgrade(site)
-    site.end(site.rerun(run, "check"))
-    for date in range(2, 7):
-        site.do(DeleteRun(site.now, play(site, "w", date, f"day{date}", None)))
-    site.expire_all()
-    assert mailed(site, 1) == ("good", "")
-
-
-def test_undoing_a_reload_outdates_the_dates_that_used_it():
-    site = with_reloads()
-    play(site, "w", 1, "good")
-    by_hand(site, "bad")
-    upgrade(site)
-    mailed(site, 1)
-    for version, text in ((1, "good"), (2, "bad")):
-        site.go_back(version)
-        assert site.outdated() == [("mail", 1)]
-        assert (mailed(site, 1), site.outdated()) == ((text, ""), [])
-
-
-@pytest.mark.parametrize("kept", ["good", "better"])
-def test_an_undone_reload_is_not_read_after_the_next_date_has_run(kept):
-    site = with_reloads()
-    play(site, "w", 1, "good")
-    by_hand(site, "better")
-    by_hand(site, "bad")
-    upgrade(site)
-    play(site, "w", 2, "tuesday")
-    site.go_back(1 if kept == "good" else 2)
-    for date in range(2, 7):
-        play(site, "w", date, f"day{date}")
-    site.expire_all()
-    assert mailed(site, 1) == (kept, "")
-
-
-@pytest.mark.parametrize("other", ["an earlier date", "a failed run", "other params"])
-def test_undoing_a_reload_does_not_make_another_write_the_dates_own(other):
-    site = with_reloads(writer(), CHECK, params=(Param("region", default="eu"),))
-    play(site, "w", 2, "good", None)
-    if other == "an earlier date":
-        play(site, "w", 1, "other", None)
-    elif other == "a failed run":
-        by_hand(site, "other", FAILED)
-    else:
-        site.do(SubmitRun(site.now, "us", "w", 1, b'{"region":"us"}', "x", 0, site.now))
-        site.end("us", change("other"))
-        site.end("us")
-    by_hand(site, "bad", None)
-    upgrade(site)
-    assert mailed(site, 2) == ("bad", "")
-    site.go_back(2)
-    text, warning = mailed(site, 2)
-    assert (text, "doesn't see shop@2" in warning) == ("good", True)
-
-
-def test_a_reader_warns_if_its_date_was_undone_with_the_reload():
-    site = with_reloads()
-    site.put("seed")
-    play(site, "w", 1, "good")
-    by_hand(site, "bad")
-    upgrade(site)
-    play(site, "w", 2, "tuesday")
-    site.go_back(1)
-    assert "went back to shop@1" in mailed(site, 1)[1]
-
-
-def test_undoing_a_reload_does_not_undo_its_date():
-    site = with_reloads()
-    site.put("seed")
-    play(site, "w", 1, "good")
-    by_hand(site, "bad")
-    by_hand(site, "worse")
-    upgrade(site)
-    site.go_back(2)
-    assert (site.outdated(), mailed(site, 1)) == ([], ("good", ""))
-    site.go_back(1)
-    assert ("w", 1) in site.outdated()
 
 
 def test_a_date_that_has_built_on_the_load_keeps_its_version():

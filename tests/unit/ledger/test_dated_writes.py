@@ -11,8 +11,6 @@ from grampus.domain.reruns.selection import UNFINISHED
 from grampus.domain.run import AttemptState, RunState
 from grampus.domain.workflow import DatasetWrite, Schedule, Shell, StartWorkflow, Task
 from grampus.errors import Refused
-from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.datasets.earlier_workflows import judge_earlier
 from grampus.ledger.datasets.history import read_origin
 from grampus.ledger.datasets.undo_plan import plan_undo, read_undone_runs
 from grampus.ledger.date_states.states import read_states
@@ -526,29 +524,3 @@ def test_later_partitions_go_back_too_if_their_cursor_does(replace, left):
 
 
 # -- the upgrade
-
-
-def test_a_published_writer_adds_to_the_newest_state_until_it_is_published_again():
-    site = Tables(task("*"), version=14)
-    for date, part in (1, "day=1"), (2, "day=9"), (3, "day=9"), (4, "day=9"):
-        site.run(date, (part, "a"))
-    site.do(RaiseVersion(site.now, 15))
-    site.run(1, ("day=1", "b"))
-    assert site.table()["day=1"] == "ab"
-    assert "sales@latest" in judge_earlier(site.queries(), "w").cause
-    site.publish("w", task("*"), data_rules=3)
-    assert judge_earlier(site.queries(), "w") is None
-    site.run(1, ("day=1", "c"))
-    site.run(4, ("day=9", "d"))
-    site.run(3, ("day=9", "x"))
-    assert "can't rebuild" in site.error()
-    assert site.table() == {"day=1": "c", "day=9": "aad"}
-
-
-def test_the_dates_from_before_the_upgrade_hide_older_ones():
-    site = Tables(task("*", replace=True), SNAPSHOT, version=14)
-    for date in 2, 3:
-        site.run(date, {"day=0": str(date)}, str(date))
-    site.do(RaiseVersion(site.now, 15))
-    site.run(1, {"day=0": "1"}, "1")
-    assert (site.table(), site.latest()[1], site.outdated()) == ({"day=0": "3"}, "3", [("w", 3)])

@@ -1,4 +1,4 @@
-"""A retry warns if a later run has succeeded for its group, or before the raise for its date."""
+"""A retry warns if a later run has succeeded for its group, or for the date of a DAG."""
 
 import pytest
 
@@ -13,8 +13,9 @@ FAILED, SUCCEEDED = AttemptState.FAILED, AttemptState.SUCCEEDED
 
 
 def with_load():
-    site = Site(version=14)
-    site.publish("load", Task("it", Shell("true")))
+    """Only a DAG can be retried after a later success of its date."""
+    site = Site()
+    site.publish("load", Task("it", Shell("true")), airflow_rules=3)
     return site
 
 

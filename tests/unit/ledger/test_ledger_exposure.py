@@ -1,22 +1,12 @@
 """A revision is rejected if the network can reach its port, unless it says so or is older."""
 
 import pytest
-from msgspec.structs import replace
 
 from grampus.domain.service import EXPOSED, WORKBENCH, ReplicaState
 from grampus.domain.workflow import Shell, StepwiseUpdate
-from grampus.ledger.apply_versions import EXPOSURE_VERSION
-from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.runs.commands import pack_definition
-from grampus.ledger.services.commands import (
-    ApplyService,
-    DeleteService,
-    RestartService,
-    RollBackService,
-)
 from grampus.ledger.services.exposure import REFUSAL
 from grampus.ledger.services.queries.exposure import list_exposed
-from tests.support.worlds.services_book import ServiceBook, definition
+from tests.support.worlds.services_book import ServiceBook
 
 
 class Book(ServiceBook):
@@ -82,29 +72,3 @@ def test_the_notebook_server_is_never_rejected():
     book.tell(next(iter(book.live)), True, EXPOSED)
     service = book.service(WORKBENCH)
     assert (service.ready, service.stopped, service.note) == (1, False, "")
-
-
-def test_a_service_of_an_earlier_release_goes_on_and_is_listed_until_it_is_corrected():
-    book = Book(version=EXPOSURE_VERSION - 1)
-    book.publish("open 1")
-    book.publish("open 2")
-    book.do(RaiseVersion(book.at, EXPOSURE_VERSION))
-    assert (list_exposed(book.queries), book.service().note) == (["web"], REFUSAL)
-
-    def serves_after_a_restart():
-        book.do(RestartService(book.at, "web", "ann"))
-        book.settle()
-        assert list_exposed(book.queries) == ["web"]
-        return book.serving()
-
-    assert serves_after_a_restart() == [2, 2]
-    book.do(RollBackService(book.at, "web", "ann"))
-    assert serves_after_a_restart() == [3, 3]
-    described = replace(definition("web", "open 1", concurrency=4), description="Serves files")
-    book.do(ApplyService(book.at, "web", 10, pack_definition(described.content()), 2, "ann"))
-    assert serves_after_a_restart() == [4, 4]
-    assert book.publish("open 3").rejected == REFUSAL
-    assert serves_after_a_restart() == [4, 4]
-    assert (book.publish("open 3", exposed=True).ready, list_exposed(book.queries)) == (2, [])
-    book.do(DeleteService(book.at, "web", "ann"))
-    assert book.publish("open 1").rejected == REFUSAL

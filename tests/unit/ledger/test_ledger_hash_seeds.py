@@ -16,15 +16,7 @@ from tests.promises.ledger_logs import Log, logs_of_tests, read_logs, tag_of
 
 TESTS = Path(__file__).parents[2]
 #: Tests of what the ledger has learned since the last release. Their logs are replayed too.
-UNRELEASED = [
-    "unit/ledger/test_every_tick.py",
-    "unit/ledger/test_ledger_exposure.py",
-    "unit/ledger/test_ledger_held_users.py",
-    "unit/ledger/test_ledger_lock_keys.py",
-    "unit/ledger/test_ledger_ownership.py",
-    "unit/ledger/test_ledger_vault_choices.py",
-    "unit/ledger/test_repairs.py",
-]
+UNRELEASED = []
 SEEDS = ("1", "2", "3", "4")
 REPLAY = """
 import json, sys, msgspec

@@ -18,7 +18,6 @@ from grampus.ledger.pauses.commands import EndPause, PauseProject, PauseUntil
 from grampus.ledger.publishing.commands import publish_commands
 from grampus.ledger.runs.commands import DeleteWorkflow, PauseSchedule, PlanSchedule, SkipTicks
 from grampus.ledger.runs.gone_rows import GONE
-from grampus.ledger.versions import OLDEST_APPLIED
 from tests.unit.ledger.test_ledger_deployments import Site, in_file, member
 
 SERVICE = "service: web\nshell: %s"
@@ -85,15 +84,6 @@ def test_rollbacks_and_deleted_names_are_free(site):
     assert site.do(RollBackWorkflow(1, "nightly", 1, member(NIGHTLY))) == (3, True)
     site.do(DeleteWorkflow(1, "nightly"))
     assert refusal_of(site, member("nightly")) == ""
-
-
-def test_the_released_version_refuses_and_pauses_nothing():
-    site = Site(OLDEST_APPLIED)
-    site.deploy("a", NIGHTLY, WRITER % ("owner", "customers: d"))
-    assert refusal_of(site, member("a")) == ""
-    assert site.deploy(WRITER % ("n", "customers: d"), source="other").members[0].created
-    site.deploy("a", prune=False)
-    assert paused_by(site) == ""
 
 
 def test_a_second_project_has_to_declare_its_write(site):

@@ -6,13 +6,10 @@ import pytest
 from grampus.domain.service import (
     REJECT_DIFFERENT,
     REJECT_FAILED,
-    confirmation_advice,
     finish_command,
 )
 from grampus.domain.workflow import Recording, Scaling, StepwiseUpdate
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.models.commands import RollBackModelAlias
-from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.services.commands import (
     ControlUpdate,
     EndProbation,
@@ -26,8 +23,6 @@ from grampus.ledger.services.commands import (
 from grampus.ledger.services.queries.preflights import list_live_models, list_preflights
 from grampus.ledger.services.queries.requests import list_retiring
 from grampus.ledger.services.queries.services import list_endpoints, list_updates
-from grampus.ledger.services.steps import overridable_rejection
-from grampus.ledger.versions import OLDEST_APPLIED, newest
 from tests.support.worlds.model_services_book import ModelServices
 from tests.support.worlds.runs_book import refused
 
@@ -117,25 +112,6 @@ def test_a_rejection_needs_no_certain_words_to_be_overridden(kind):
     assert book.service().actions == ("retry", "finish")
     book.by_hand("finish")
     assert (book.phases()[-1], book.service().actions) == ({2}, ())
-
-
-@pytest.mark.parametrize(
-    ("reason", "kind"),
-    [(finish_command("web"), REJECT_FAILED), (confirmation_advice("web"), REJECT_DIFFERENT),
-     (finish_command("other"), "")],
-)  # fmt: skip
-def test_a_rejection_keeps_its_kind_through_the_upgrade(reason, kind):
-    book = Book(version=OLDEST_APPLIED)
-    book.set(2)
-    book.settle()
-    assert isinstance(book.do(book.verdict(REJECT_FAILED)), Refusal)
-    book.do(msgspec.structs.replace(book.verdict("reject"), reason=f"it is bad. {reason}"))
-    database, actions = book.queries.database, ("retry", "finish") if kind else ("retry",)
-    assert overridable_rejection(database, "web", is_guarded=False) == kind
-    assert book.service().actions == actions
-    book.do(RaiseVersion(book.at, newest()))
-    assert overridable_rejection(database, "web", is_guarded=True) == kind
-    assert book.service().actions == actions
 
 
 @pytest.mark.parametrize(("gate", "served"), [(None, {2}), ("evaluate", {1})])

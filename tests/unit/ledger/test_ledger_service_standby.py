@@ -8,11 +8,9 @@ from grampus.ledger.services.commands import RestartService, RetireReplica, Stop
 from grampus.ledger.services.queries.requests import list_probations, list_retiring
 from grampus.ledger.services.queries.services import list_endpoints
 from grampus.ledger.services.queries.standbys import STANDBY_MS
-from grampus.ledger.versions import OLDEST_APPLIED
 from grampus.protocol import VersionTraffic
 from grampus.scheduler.core.retiring import SILENT_MS, Retirements
 from grampus.scheduler.core.service_update import judge_probation
-from tests.support.worlds.runs_book import refused
 from tests.unit.ledger.test_ledger_service_preflight import STEPS, Book
 
 
@@ -96,26 +94,18 @@ def test_replayed_versions_and_canaries_need_none(settings):
     assert not any(each.is_standby for each in list_endpoints(book.queries))
 
 
-def test_the_released_version_does_not_know_it():
-    book = Book(version=OLDEST_APPLIED)
-    book.set(2)
-    book.settle()
-    refused(book.do(book.verdict(ADMIT_UNTRIED)), "conflict")
-
-
 @pytest.mark.parametrize("settings", [{}, {"repeat": False}, {"checks_answers": False}])
 def test_gateways_keep_only_requests_that_may_be_replayed(settings):
     views = list_endpoints(Book(**settings).queries)
     assert {each.is_replayed for each in views} == {not settings}
 
 
-@pytest.mark.parametrize(("version", "is_rejected"), [(0, True), (OLDEST_APPLIED, False)])
-def test_a_model_that_does_not_load_is_rejected(version, is_rejected):
-    book = Book(version=version)
+def test_a_model_that_does_not_load_is_rejected():
+    book = Book()
     book.is_broken = lambda run: book.model_of(run) == 2
     book.set(2)
     for _ in range(3):
         book.settle()
         book.end(next(key for key, run in book.live.items() if book.is_broken(run)))
         book.at += 60_000
-    assert ("rollout web finish" in book.service().rejected, book.served()) == (is_rejected, {1})
+    assert ("rollout web finish" in book.service().rejected, book.served()) == (True, {1})

@@ -7,7 +7,7 @@ import pytest
 from grampus.domain.access.roles import Grant, Role
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.access.commands import AddPerson, GrantRole
-from grampus.ledger.commands import RaiseVersion, Refusal
+from grampus.ledger.commands import Refusal
 from grampus.ledger.notes.commands import ANY, DeleteNote, MoveNote, SaveNote
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
@@ -20,13 +20,8 @@ from grampus.ledger.vault.queries import is_earlier, is_earlier_note, list_items
 from tests.support.worlds.runs_book import Book
 
 USER, GROUP = AddPerson(1, "anna"), GrantRole(1, "group:etl", Grant(Role.AUTHOR, "etl_*"))
-#: The version at the start, and the commands with which the limits begin.
-BEGINNINGS = {
-    "first user": (15, [USER]),
-    "first group": (15, [GROUP]),
-    "upgrade": (14, [USER, RaiseVersion(1, 15)]),
-    "user after upgrade": (14, [RaiseVersion(1, 15), USER]),
-}
+#: The commands with which the limits begin.
+BEGINNINGS = {"first user": USER, "first group": GROUP}
 
 
 def do(book, *commands):
@@ -52,17 +47,15 @@ def limited(book):
 
 @pytest.fixture(params=BEGINNINGS)
 def book(request):
-    version, commands = BEGINNINGS[request.param]
-    book = Book(version=version)
+    book = Book()
     do(
         book, AddVaultKey(1, "k", "r", b"w", ""), put("secrets.old"), put("secrets.etl", "etl_*"),
         put("connections.sso", kind="oidc"), put("connections.beat", kind="heartbeat"),
         ApplyWorkflow(1, "gone", packed("gone")), DeleteWorkflow(1, "gone"), save("old.ipynb"),
         SubmitTrial(1, "running", "job", 1, packed("job"), b"{}", "x", 0, 1),
     )  # fmt: skip
-    for command in commands:
-        assert (limited(book), is_earlier(book.queries, "any")) == ([], True)
-        do(book, command)
+    assert (limited(book), is_earlier(book.queries, "any")) == ([], True)
+    do(book, BEGINNINGS[request.param])
     return book
 
 

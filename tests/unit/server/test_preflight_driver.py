@@ -19,7 +19,6 @@ from grampus.ledger.services.queries.findings import read_findings
 from grampus.ledger.services.queries.preflights import list_needless_gates, list_preflights
 from grampus.ledger.services.queries.requests import list_probations
 from grampus.ledger.services.queries.standbys import list_comparisons
-from grampus.ledger.versions import OLDEST_APPLIED
 from grampus.protocol import Traffic, VersionTraffic
 from grampus.scheduler.core.service_update import judge_probations
 from grampus.scheduler.core.traffic import TrafficCounts
@@ -245,12 +244,10 @@ async def test_a_replica_that_restarts_after_each_try_is_not_tried_forever(
     assert ("it couldn't be tried" in (leader.book.service().rejected or "")) == is_rejected
 
 
-@pytest.mark.parametrize(
-    ("recent", "version", "has_standby"), [(0, 0, True), (2, 0, False), (0, OLDEST_APPLIED, False)]
-)
+@pytest.mark.parametrize(("recent", "has_standby"), [(0, True), (2, False)])
 @looped
-async def test_only_a_version_without_recent_requests_gets_a_standby(recent, version, has_standby):
-    leader = Leader([ONE], TWO, version=version)
+async def test_only_a_version_without_recent_requests_gets_a_standby(recent, has_standby):
+    leader = Leader([ONE], TWO)
     leader.recent = [Record(0, 1, b"", "", 0, 200, b"/p", b"%d" % n, None) for n in range(recent)]
     async with leader.leading():
         await until(lambda: not list_preflights(leader.book.queries))

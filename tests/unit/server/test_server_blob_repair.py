@@ -38,10 +38,9 @@ def small_steps(monkeypatch):
 class Cluster:
     """Three servers as the first one sees them: its ledger, and its connections."""
 
-    def __init__(self, folder, version=15):
+    def __init__(self, folder):
         self.stores = {id: LocalBlobStore(folder / str(id)) for id in (1, 2, 3)}
         self.named, self.in_bucket, self.down, self.downloads = set(), set(), set(), []
-        self.version = version
         servers = tuple(Member(id, f"s{id}", "h", id, id) for id in self.stores)
         members = Members(([1, 2, 3], [], [], [], False), servers)
         self.replica = SimpleNamespace(id=1, leader_id=1, members=members, read_barrier=AsyncMock())
@@ -70,9 +69,6 @@ class Cluster:
     def is_connected(self, id):
         return id not in self.down
 
-    def apply_version_of(self, id):
-        return self.version
-
     async def request(self, id, message, within, bulk=False):
         if id in self.down:
             raise ServerUnreachable("it is down")
@@ -91,10 +87,9 @@ class Cluster:
             task.cancel()
 
 
-@pytest.mark.parametrize(("version", "batches"), [(15, 1), (14, 0)])
 @looped
-async def test_it_fetches_what_is_named_and_outside_the_bucket(tmp_path, version, batches):
-    cluster = Cluster(tmp_path, version)
+async def test_it_fetches_what_is_named_and_outside_the_bucket(tmp_path):
+    cluster = Cluster(tmp_path)
     wanted = {cluster.store(b"%d" % number, 2, 3) for number in range(7)}
     wanted.add(cluster.store(bytes(PIECE_BYTES + 1), 2, 3))
     cluster.stores[2].put(b"not named")
@@ -104,7 +99,7 @@ async def test_it_fetches_what_is_named_and_outside_the_bucket(tmp_path, version
     async with cluster.running():
         await until(cluster.is_complete)
     assert {hash for hash, _ in cluster.stores[1].hashes()} == wanted
-    assert cluster.downloads.count(GetBlobs) == batches
+    assert cluster.downloads.count(GetBlobs) == 1
     assert cluster.repair.problem() == ""
 
 
@@ -180,7 +175,9 @@ async def test_a_slow_link_gets_one_request_at_a_time(tmp_path, monkeypatch, slo
         return True
 
     monkeypatch.setattr(blob_fetcher, "SLOW_REQUEST_S", slow_s)
-    cluster = Cluster(tmp_path, version=14)
-    wanted = {str(number): blob_survey.Wanted(1, frozenset([2])) for number in range(20)}
+    cluster = Cluster(tmp_path)
+    wanted = {
+        str(number): blob_survey.Wanted(PIECE_BYTES + 1, frozenset([2])) for number in range(20)
+    }
     assert await BlobFetcher(cluster.stores[1], cluster, fetch_one).fetch(wanted, str) == 20
     assert max(counts) == most

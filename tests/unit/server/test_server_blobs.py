@@ -115,9 +115,6 @@ class OtherServers:
         #: To whom each request has gone.
         self.asked: list[int] = []
 
-    def apply_version_of(self, to: int) -> int:
-        return 14
-
     async def request(self, to: int, message: Any, within: float, *, bulk: bool) -> object:
         if to in self.silent:
             await asyncio.get_running_loop().create_future()
@@ -389,6 +386,6 @@ async def test_damaged_bytes_do_not_count_as_another_servers_copy(tmp_path, monk
     store = LocalBlobStore(tmp_path)
     store.path(hash := store.put(b"right")).write_bytes(b"night")
     request = AsyncMock(return_value=BlobSizes([-1]))
-    peers = SimpleNamespace(apply_version_of=lambda _: 99, request=request)
+    peers = SimpleNamespace(request=request)
     with pytest.raises(NotFound):
         await blob_sender.BlobSender(store, peers, 2, None).send_missing({hash: 5})

@@ -10,7 +10,8 @@ from grampus.ledger.ledger import Ledger
 from grampus.ledger.restores.queries import list_held
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.server.bootstrap.repeated_work import mark_repeated_work, upgrade_ledger
+from grampus.ledger.versions import OLDEST_APPLIED
+from grampus.server.bootstrap.repeated_work import mark_repeated_work
 from grampus.server.bootstrap.restore_steps import steps_after_restore, steps_for_single_node
 from tests.support.worlds.runs_book import Book
 
@@ -30,13 +31,15 @@ def test_a_cluster_with_peers_needs_no_tokens(tmp_path):
 
 
 def test_a_snapshot_of_the_previous_release_is_listed_and_held(tmp_path):
-    book, path = Book(version=14, schedule=Schedule(every=60_000)), tmp_path / "ledger.db"
+    book, path = (
+        Book(version=OLDEST_APPLIED, schedule=Schedule(every=60_000)),
+        tmp_path / "ledger.db",
+    )
     book.submit("r")
     users = ["anna"]
     for name in users:
         book.do(AddPerson(1, name))
     book.ledger.database.copy_to(path)
-    assert upgrade_ledger(path, 200_000)
     work = mark_repeated_work(path, 200_000, hold=True)
     assert [(run.id, run.state) for run in work.runs] == [("r", "RUNNING")]
     assert [(due.schedule, due.count) for due in work.ticks] == [("w", 3)]
