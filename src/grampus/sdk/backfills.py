@@ -61,7 +61,6 @@ class Backfills:
         from_failure: bool = False,
         without_run: Literal["stop", "skip", "run"] = "stop",
         dependents: bool = False,
-        look_ahead: bool = False,
         id: str | None = None,
         confirmed: bool = False,
     ) -> Backfill:
@@ -87,7 +86,6 @@ class Backfills:
         `without_run`: in a repair, whether a tick that has no run raises Refused, is skipped, or
             runs every task. Followers without a run start only with "run".
         `dependents`: also reruns whatever depends on these ticks.
-        `look_ahead`: has no effect.
         `id`: "bf-" and 12 characters from a-z and 2-7. A call with the same ID starts nothing new.
         `confirmed`: lets a repair run older dates on a dataset that runs add to. Without it, such a
             repair raises Refused with the `question` of its preview.
@@ -98,7 +96,7 @@ class Backfills:
             # With an id the request can be repeated.
             "id": id or BACKFILL_PREFIX + run_id(os.urandom(8)),
         }
-        body |= _repair_fields(tasks, from_failure, without_run, dependents, look_ahead)
+        body |= _repair_fields(tasks, from_failure, without_run, dependents)
         body |= {"confirmed": True} if confirmed else {}
         started = self._api.post("/backfills", _Started, body, work=_work(body))
         for text in started.warnings:
@@ -119,16 +117,10 @@ class Backfills:
         from_failure: bool = False,
         without_run: Literal["stop", "skip", "run"] = "stop",
         dependents: bool = False,
-        look_ahead: bool = False,
-        since: str | None = None,
     ) -> BackfillPreview:
-        """Returns how many runs `start` would make, and starts none.
-
-        `since`: has no effect.
-        """
+        """Returns how many runs `start` would make, and starts none."""
         body = _body(workflow, first, last, params, only, version, reverse)
-        body |= _repair_fields(tasks, from_failure, without_run, dependents, look_ahead)
-        body |= {"since": since} if since else {}
+        body |= _repair_fields(tasks, from_failure, without_run, dependents)
         return self._api.post("/backfills:preview", BackfillPreview, body, work=_work(body))
 
     def accept(
@@ -227,11 +219,7 @@ def _body(
 
 
 def _repair_fields(
-    tasks: str | Sequence[str],
-    from_failure: bool,
-    without_run: str,
-    dependents: bool,
-    look_ahead: bool,
+    tasks: str | Sequence[str], from_failure: bool, without_run: str, dependents: bool
 ) -> dict[str, Any]:
     """Leaves out the defaults, so that `_is_repair` can tell."""
     fields = {
@@ -239,7 +227,6 @@ def _repair_fields(
         "from_failure": from_failure,
         "without_run": without_run != "stop" and without_run,
         "dependents": dependents,
-        "look_ahead": look_ahead,
     }
     return {name: value for name, value in fields.items() if value}
 

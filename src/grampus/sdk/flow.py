@@ -20,7 +20,6 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from msgspec.structs import replace
 
-from grampus.domain.definition.workflow_module import WORKFLOW_MODULE
 from grampus.domain.param_inference import infer
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.scalars.suggestions import few_suggestions
@@ -39,7 +38,7 @@ from grampus.sdk.loop_variables import LoopVariables
 from grampus.sdk.notices import WarningNote
 from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import HEAD, FieldReader, read_deadline, read_notify
-from grampus.sdk.tracing.known_options import checks_options
+from grampus.sdk.tracing.known_options import checks_options, is_in_task
 from grampus.sdk.tracing.param_types import (
     has_constraints,
     has_model,
@@ -365,7 +364,6 @@ class WorkflowFunction(HasTarget):
         )
         self._check_loop(trace)
         head = {key: self._options.get(key) for key in HEAD}
-        head["data_rules"] = head["data_rules"] or 3
         head["description"] = head["description"] or first_line(self.__wrapped__)
         timing = _read_timing(trace.reader, self._options.get("schedule"))
         deadline = self._options.get("deadline")
@@ -390,6 +388,7 @@ class WorkflowFunction(HasTarget):
             settings.setdefault("repair", project_repair(self.source.parent))
         workflow = Workflow(
             name=self.name,
+            data_rules=3,
             tasks=tuple(trace.tasks),
             params=tuple(params),
             schedule=timing.schedule,
@@ -444,8 +443,7 @@ def _refuse_during_import(module: str) -> None:
     is_importing = getattr(
         getattr(sys.modules.get(module), "__spec__", None), "_initializing", False
     )
-    is_in_task = "GRAMPUS_TASK" in os.environ or WORKFLOW_MODULE in os.environ
-    if is_importing and is_in_task:
+    if is_importing and is_in_task():
         raise UsageError(
             f"`{module}` publishes or runs its workflow when it is imported, and each task imports"
             ' it. Move those lines below `if __name__ == "__main__":`'
@@ -520,7 +518,6 @@ def workflow(
     notify: Notify | Sequence[Notify] | None = None,
     on_failure: str | None = None,
     atomic: bool = False,
-    data_rules: Literal[3] | None = None,
     max_active_runs: int | None = None,
     overlap: str | None = None,
     timeout: Duration | None = None,
@@ -557,7 +554,6 @@ def workflow(
         that doesn't depend on the failed one.
     `atomic`: publishes what a run writes to datasets only when it succeeds, all together. Default:
         False, so each task's writes appear with its own success.
-    `data_rules`: has no effect, because every workflow has the same rules of data.
     `max_active_runs`: how many runs can be active at once. Default: no limit.
     `overlap`: what happens to a run over that limit. "queue" (default) makes it wait, "skip"
         refuses it, "cancel_old" cancels the oldest active run, and "allow" starts it anyway.

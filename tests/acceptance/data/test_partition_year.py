@@ -149,7 +149,7 @@ def test_one_command_repairs_a_year_in_format_3(town, tmp_path):
             "miles/day={{ tick.date | trailing('3d') }}": {"folder": "out", "replace": True}
         },
     }
-    options = {"data_rules": 3, "schedule": {"cron": "0 3 * * *", "paused": True}}
+    options = {"schedule": {"cron": "0 3 * * *", "paused": True}}
     with town.client(120) as client:
 
         def fill(days):

@@ -113,7 +113,7 @@ def test_a_running_balance_reads_one_day_and_writes_the_next(node):
         "writes": {"balance/d={{ item }}": {"folder": "out", "replace": True}},
     }
     tasks = {"add": add, "last": {"shell": LIST, "reads": {"balance/d=3": "in"}}}
-    deploy(ground, client, "balance", tasks, data_rules=3)
+    deploy(ground, client, "balance", tasks)
     for _ in range(2):
         run = succeed(client, "balance")
         assert (client.result(run, "last"), warnings_of(client, run)) == ({"rows": "1 2 3"}, [])
@@ -145,13 +145,13 @@ def test_format_3_refuses_the_dates_that_share_their_partitions(node, tmp_path):
     tasks = {name: {"shell": LIST, "reads": each} for name, each in reads.items()}
     refused = ["constant", "pattern", "whole"]
     with pytest.raises(InvalidInput) as caught:
-        deploy(ground, client, "shared", tasks, data_rules=3, schedule=PAUSED)
+        deploy(ground, client, "shared", tasks, schedule=PAUSED)
     assert sorted(each.message.split()[0] for each in caught.value.problems) == refused
 
     def failed(run):
         return {x: client.task(run, x) for x in sorted(tasks) if client.task(run, x).reason}
 
-    file = deploy(ground, client, "shared", tasks, data_rules=3)
+    file = deploy(ground, client, "shared", tasks)
     undated = succeed(client, "shared")
     assert client.start(file, trial=True, wait=True).state == "SUCCEEDED"
     again = ground.cli(
@@ -165,12 +165,12 @@ def test_format_3_refuses_the_dates_that_share_their_partitions(node, tmp_path):
 
     cures = cures_in(found["whole"].reason, "days")
     cured = {f"t{n}": {"shell": LIST, "reads": each} for n, each in enumerate(cures)}
-    deploy(ground, client, "cured", cured, data_rules=3, schedule=PAUSED)
+    deploy(ground, client, "cured", cured, schedule=PAUSED)
     run = client.start("cured", tick="2026-03-02", wait=True)
     assert [client.result(run, name)["rows"] for name in cured] == ["2", "1 2", "1 2 3"]
 
     # A sub-workflow has the ticks of its top run.
-    deploy(ground, client, "month", {"a": tasks["pattern"]}, data_rules=3)
+    deploy(ground, client, "month", {"a": tasks["pattern"]})
     for cron, state in (("0 0 1 * *", "SUCCEEDED"), ("0 0 * * *", "FAILED")):
         schedule = PAUSED | {"cron": cron}
         deploy(ground, client, "caller", {"a": {"workflow": "month"}}, schedule=schedule)
@@ -188,10 +188,10 @@ def test_format_3_knows_a_table_from_its_writers(node):
     load = {"shell": "mkdir out/day=1; echo > out/day=1/rows", "writes": {"fresh/day=1": "out"}}
     tasks = {"load": load, "whole": {"shell": LIST, "reads": {"fresh": "in"}}}
     with pytest.raises(InvalidInput, match="whole reads all of fresh"):
-        deploy(ground, client, "own_writer", tasks, data_rules=3, schedule=PAUSED)
+        deploy(ground, client, "own_writer", tasks, schedule=PAUSED)
     tasks["one"] = {"shell": LIST, "reads": {"fresh/day=1": "in"}}
-    deploy(ground, client, "own_writer", tasks, data_rules=3, atomic=True)
+    deploy(ground, client, "own_writer", tasks, atomic=True)
     with pytest.raises(InvalidInput, match="one reads fresh/day=1"):
-        deploy(ground, client, "other", {"one": tasks["one"]}, data_rules=3, schedule=PAUSED)
+        deploy(ground, client, "other", {"one": tasks["one"]}, schedule=PAUSED)
     run = client.start("own_writer", tick="2026-03-01", wait=True)
     assert all("own partitions" in client.task(run, x).reason for x in ("whole", "one"))

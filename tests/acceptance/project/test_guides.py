@@ -36,7 +36,7 @@ def difference(reader: Reader, command: str, shown: str) -> str:
 def test_the_commands_print_what_the_guides_show(chapter: str, tmp_path: Path) -> None:
     with reading(tmp_path) as reader:
         if chapter.startswith("data/"):
-            reader.use_format_3()
+            reader.use_project()
         follow(reader, chapter)
 
 

@@ -67,5 +67,5 @@ def test_a_pipeline_grows_from_return_values_to_spark(tmp_path):
 
 if __name__ == "__main__":
     with reading(Path(sys.argv[1])) as offline:
-        offline.use_format_3()
+        offline.use_project()
         follow(offline, "data/scaling")

@@ -22,8 +22,8 @@ class Reader:
         self.folder.mkdir()
         self._ports = {f":{8470 + step}": f":{port + step}" for step in (0, 2, 9)}
 
-    def use_format_3(self) -> None:
-        (self.folder / "grampus.yaml").write_text("project: manual\nformat: 3\nworkflows: [.]\n")
+    def use_project(self) -> None:
+        (self.folder / "grampus.yaml").write_text("project: manual\nworkflows: [.]\n")
 
     def commands(self, page: str) -> Iterator[tuple[str, str]]:
         """Yields each command with the output on the page, after saving the files above it."""

@@ -440,22 +440,20 @@ def test_the_options_of_a_job_are_not_unknown(grampus: Run) -> None:
     assert "also unknown: --mem\n" in err
 
 
-@pytest.mark.parametrize("options", ["", "--format 3"])
 def test_init_lists_the_workflows_of_a_folder_and_changes_no_project(
-    grampus: Run, tmp_path: Path, options: str
+    grampus: Run, tmp_path: Path
 ) -> None:
     (root := tmp_path / "shop").mkdir()
     (root / "w.yaml").write_text("workflow: w\ntasks: {a: {shell: 'true'}}")
-    assert grampus("init", str(root), "--format", "2")[0] == 2
-    assert grampus("init", str(root), *options.split())[0] == 0
+    assert grampus("init", str(root))[0] == 0
     project = (root / "grampus.yaml").read_text()
-    assert "\nformat: 3\n" in project
+    assert "format" not in project
     assert '\nworkflows: ["w.yaml"]\n' in project
-    assert grampus("workflow", "validate", str(root), *options.split())[0] == 0
+    assert grampus("workflow", "validate", str(root))[0] == 0
     assert grampus("init", str(root))[0] == 0
     assert (root / "grampus.yaml").read_text() == project
 
-    (root / "grampus.yaml").write_text(project.replace("format: 3", "format: 2"))
+    (root / "grampus.yaml").write_text(f"{project}format: 2\n")
     for command in (["init"], ["workflow", "validate"]):
-        code, _, err = grampus(*command, str(root), *options.split())
-        assert (code, "write `format: 3`" in err) == (2, True)
+        code, _, err = grampus(*command, str(root))
+        assert (code, "no longer supported" in err) == (2, True)

@@ -35,7 +35,7 @@ def grampus(*arguments):
 def validate(environment, file="w.yaml"):
     Path("env.yml").write_text(environment)
     Path(file).write_text(WORKFLOWS[file])
-    return grampus("workflow", "validate", "--strict", file)
+    return grampus("workflow", "validate", file)
 
 
 @pytest.mark.parametrize("environment", WITH_PROGRAMS)

@@ -207,7 +207,7 @@ def add(day, spoils=False):
 
 
 def add_days(days, spoils=False):
-    @workflow(data_rules=3)
+    @workflow
     def flow():
         add.options(max_parallel=1).map(days, spoils)
 
@@ -248,7 +248,7 @@ def look_back():
 
 @pytest.mark.parametrize(("folder", "seen"), [("data", sorted(MINE)), ("new", [])])
 def test_latest_gets_all_that_the_writer_has_so_far(folder, seen):
-    @workflow(data_rules=3)
+    @workflow
     def flow():
         look_back.options(reads={"sales@latest": "before"}, writes={"sales/y=3/d=1": folder})()
 

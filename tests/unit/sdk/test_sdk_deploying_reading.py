@@ -4,8 +4,8 @@ import os
 import subprocess
 
 import pytest
-from msgspec.structs import replace
 
+from grampus import workflow
 from grampus.errors import InvalidInput, UsageError
 from grampus.sdk.deploying.reading import check_gone, load_project, open_project
 from grampus.sdk.loading.load import load, load_workflow
@@ -240,10 +240,8 @@ def test_a_path_above_a_single_file_is_refused(tmp_path, up):
 @pytest.mark.parametrize(
     ("lines", "step"),
     [
-        ("", r"format: is missing: add the lines `format: 3` and `workflows"),
-        ("workflows: [.]", r"is missing: add .* under `exclude`.* project's root.*@latest"),
         ("format: 1", r"format: 1 is no longer supported: .* under `exclude`"),
-        ("format: 2\nworkflows: [.]", r"format: 2 is .*: write `format: 3`.*@latest.*--dry-run"),
+        ("format: 2\nworkflows: [.]", r"format: 2 is .*: remove it.*@latest.*--dry-run"),
         ("format: 4\nworkflows: [.]", "not a known format"),
     ],
 )
@@ -261,12 +259,39 @@ def test_another_format_is_refused_with_its_upgrade_step(write, lines, step):
                 use()
 
 
-@pytest.mark.parametrize("line", ["checks: 1", "checks: 2"])
-def test_checks_and_data_rules_stay_valid_and_change_nothing(write, line):
-    (plain,) = load(write({"a.yaml": yaml("a")}))
-    files = {"grampus.yaml": PROJECT + line, "a.yaml": yaml("a", more="data_rules: 3")}
-    (loaded,) = load(write(files))
-    assert replace(loaded.workflow, bundle=None) == replace(plain.workflow, bundle=None)
+def test_a_project_needs_workflows(write):
+    with pytest.raises(InvalidInput, match=r"workflows: is missing: add .* under `exclude`"):
+        load(write({"grampus.yaml": "project: shop", "a.yaml": yaml("a")}))
+
+
+def test_format_3_changes_nothing(write):
+    found = []
+    for line in ("", "format: 3"):
+        files = {"grampus.yaml": f"project: shop\nworkflows: [.]\n{line}", "a.py": python("a")}
+        (loaded,) = load(root := write(files))
+        found.append(loaded.workflow.tasks[0].action)
+        with imported(root / "a.py") as module:
+            module.a.local()
+    assert found[0] == found[1]
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"grampus.yaml": PROJECT + "checks: 2", "a.yaml": yaml("a")},
+        {"a.yaml": yaml("a", more="data_rules: 3")},
+    ],
+)
+def test_fields_that_had_no_effect_are_unknown(write, files):
+    with pytest.raises(InvalidInput, match="unknown field"):
+        load(write(files))
+
+
+def test_only_a_task_can_import_a_workflow_with_data_rules(monkeypatch):
+    with pytest.raises(TypeError, match="`data_rules`: leave it out"):
+        workflow(data_rules=3)
+    monkeypatch.setenv("GRAMPUS_TASK", "a")
+    assert workflow(name="published", data_rules=3)(lambda: None).name == "published"
 
 
 def test_a_name_does_not_make_a_folder_a_project(tmp_path):

@@ -354,11 +354,3 @@ def test_naming_a_file_that_is_not_sent_is_refused(tmp_path, is_project, given, 
         return
     with pytest.raises(InvalidInput, match=f"names {refused}, which .*`include`.*`exclude`"):
         load(tmp_path / "w.py")
-
-
-@pytest.mark.parametrize("value", ["0", "2", "true", "'3'", "3.0"])
-def test_other_data_rules_are_refused(tmp_path: Path, value: str) -> None:
-    text = f"workflow: w\ndata_rules: {value}\ntasks: {{a: {{shell: 'true'}}}}"
-    write_files(tmp_path, {"w.yaml": text})
-    with pytest.raises(InvalidInput, match="remove the field"):
-        load(tmp_path / "w.yaml")

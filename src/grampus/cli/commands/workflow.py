@@ -59,7 +59,6 @@ def apply(
     take_over: project.TakeOver = False,
     yes: project.Confirmed = False,
     output: Output = Format.text,
-    strict: project.Strict = False,
 ) -> None:
     """Publish the workflows of files as their newest version.
 
@@ -75,9 +74,7 @@ def apply(
     if source is not None or any(is_project(path) or has_airflow_file(path) for path in paths):
         if len(files) > 1:
             raise UsageError("a project is deployed alone: name only its folder")
-        project.deploy(
-            connect, files[0], source, dry_run, prune, take_over, yes, output, strict=strict
-        )
+        project.deploy(connect, files[0], source, dry_run, prune, take_over, yes, output)
         return
     if prune or take_over or yes:
         raise UsageError(
@@ -96,12 +93,7 @@ def apply(
 
 
 @app.command()
-def validate(
-    files: Files,
-    output: Output = Format.text,
-    strict: project.Strict = False,
-    format: project.ProjectFormat = 3,
-) -> None:
+def validate(files: Files, output: Output = Format.text) -> None:
     """Check the workflows of files, without a server.
 
     A folder with a grampus.yaml is read with its subfolders."""

@@ -28,10 +28,6 @@ Source = Annotated[
 DryRun = Annotated[
     bool, typer.Option("--dry-run", help="Print the plan with the differences; change nothing.")
 ]
-#: Publishing is always strict, so this changes nothing.
-Strict = Annotated[bool, typer.Option("--strict", hidden=True)]
-#: There is only one format, so this changes nothing.
-ProjectFormat = Annotated[int, typer.Option("--format", min=3, max=3, hidden=True)]
 Prune = Annotated[
     bool, typer.Option("--prune", help="Delete what the project deployed and no longer has.")
 ]
@@ -69,7 +65,6 @@ def deploy(
         bool, typer.Option("--wait", help="Wait until the services are ready; fail if one crashes.")
     ] = False,
     timeout: Timeout = DEFAULT_TIMEOUT,
-    strict: Strict = False,
     skip_refused: Annotated[
         bool, typer.Option("--skip-refused", help="Leave out Airflow DAGs that can't be deployed.")
     ] = False,
@@ -100,8 +95,8 @@ def deploy(
 
     if folder == "":
         raise UsageError("the name of the folder is empty")
-    if rollback and (strict or skip_refused):
-        raise UsageError("--rollback reads no files: leave out --strict and --skip-refused")
+    if rollback and skip_refused:
+        raise UsageError("--rollback reads no files: leave out --skip-refused")
     limit = parse_timeout(timeout) / 1000
     can_ask = not yes and sys.stdin.isatty() and sys.stderr.isatty()
     here = Path(os.getcwd())

@@ -12,7 +12,6 @@ import typer
 
 from grampus.cli.options import Format, Output
 from grampus.cli.output import escape, note, print_json
-from grampus.cli.project.deploy import ProjectFormat
 from grampus.errors import UsageError
 from grampus.system.portable import relative_name
 
@@ -25,7 +24,6 @@ def init(
         str | None,
         typer.Option("--name", metavar="NAME", help="Name of the project (default: the folder's)."),
     ] = None,
-    format: ProjectFormat = 3,
     output: Output = Format.text,
 ) -> None:
     """Create a project with a workflow, a test and a CI job.

@@ -26,7 +26,6 @@ EDITOR_SETTINGS = ".vscode/settings.json"
 _PROJECT = """\
 # This folder is the root of a Grampus project. To publish it: grampus deploy
 project: %(name)s
-format: 3
 
 # Grampus imports every Python file in these folders, and reads their YAML workflows.
 workflows: %(workflows)s

@@ -53,7 +53,6 @@ class BackfillPreview(Struct, frozen=True, kw_only=True):
     `without_run`: followers that have no run, and only get one with `without_run="run"`.
     `notes`: what you should know before it starts.
     `question`: why the repair only starts with `confirmed=True`.
-    `circle`: always empty.
     """
 
     workflow: str
@@ -69,7 +68,6 @@ class BackfillPreview(Struct, frozen=True, kw_only=True):
     without_run: tuple[PlannedDate, ...] = ()
     notes: tuple[str, ...] = ()
     question: str | None = None
-    circle: tuple[str, ...] = ()
 
 
 class FailedTick(Struct, frozen=True, kw_only=True):

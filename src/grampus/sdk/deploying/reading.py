@@ -117,7 +117,7 @@ def load_project(project: Project) -> list[Loaded]:
 
 
 def _beside_dags(project: Project) -> Iterator[Problem]:
-    """A folder of DAGs needs no `format`, unless it has workflows of Grampus too."""
+    """A folder of DAGs needs no `workflows`, unless it has workflows of Grampus too."""
     for path in project.declaring_files():
         if not is_dag_file(path):
             text = f"declares a workflow beside the Airflow DAGs: {UPGRADE}"

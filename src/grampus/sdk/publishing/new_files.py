@@ -1,6 +1,6 @@
 """Finds the files that a project would upload for the first time, because it now ships whole.
 
-A project that was deployed without `format` has sent only the files that its workflows named.
+A project that was deployed in format 1 has sent only the files that its workflows named.
 The others may be private, so somebody has to confirm them, once.
 """
 

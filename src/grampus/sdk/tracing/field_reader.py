@@ -341,12 +341,6 @@ def one_of(values: tuple[str, ...], advice: str = "") -> Convert:
     return convert
 
 
-def data_rules(value: Any) -> int:
-    if type(value) is not int or value != 3:
-        raise ValueError("3, or remove the field: every workflow has the same rules of data")
-    return value
-
-
 RETRY: dict[str, Convert] = {
     "max": integer,
     "delay": duration,
@@ -414,7 +408,6 @@ NOTIFY: dict[str, Convert] = {"on": names, "to": text}
 HEAD: dict[str, Convert] = {
     "on_failure": one_of(get_args(OnFailure), "; to send an alert, use `notify`"),
     "atomic": boolean,
-    "data_rules": data_rules,
     "max_active_runs": integer,
     "overlap": one_of(get_args(Overlap)),
     "timeout": duration,

@@ -21,6 +21,8 @@ def describe_unknown(function: str, unknown: Sequence[str], known: Sequence[str]
 
 def _advice(function: str, option: str, known: Sequence[str]) -> str:
     if function == "workflow":
+        if option == "data_rules":
+            return ": leave it out"
         if option == "catchup":
             return ": write schedule=cron(..., missed=...)"
         if option in ("tz", "timezone"):

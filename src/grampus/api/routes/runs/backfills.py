@@ -157,9 +157,6 @@ async def _read_request(
     schedule = find_schedule(definition, body.workflow)
     if schedule is None and definition.schedules:
         raise Refused(no_schedule(body.workflow, list(schedules_of(definition))))
-    if body.look_ahead or body.since:
-        field = "look_ahead" if body.look_ahead else "since"
-        raise InvalidInput([Problem("needs `only: outdated`", field=field)])
     if body.first is None:
         raise InvalidInput([Problem("is required, except with `only: outdated`", field="first")])
     followed: list[Schedule] = []

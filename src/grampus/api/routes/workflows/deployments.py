@@ -125,7 +125,6 @@ async def get_source(
         view,
         members=[SourceMember.of(each) for each in view.members],
         takes_ancestors=True,
-        is_guarded=True,
     )
 
 

@@ -85,8 +85,6 @@ class BackfillRequest(Request):
     confirmed: bool = Field(
         default=False, description="Answers the `question` of a repair's preview with yes."
     )
-    look_ahead: bool = Field(default=False, description="Has no effect.")
-    since: BackfillId | None = Field(default=None, description="Has no effect.")
     id: BackfillId | None = Field(
         default=None,
         description="Chosen by the client, so that the request can be repeated.",
@@ -163,7 +161,6 @@ class BackfillPreview(Answer):
     question: str | None = Field(
         default=None, description="Why the repair only starts if you set `confirmed`."
     )
-    circle: list[str] = Field(default=[], description="Always empty.")
 
 
 class BackfillStarted(Answer):

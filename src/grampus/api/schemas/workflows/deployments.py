@@ -6,6 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
+from grampus.api.previous_release import GuardedSource
 from grampus.api.schemas.alerts import AlertRuleRequest
 from grampus.api.schemas.base import Answer, Request
 from grampus.api.schemas.checkout import CheckoutRequest
@@ -135,7 +136,7 @@ class SourceMember(Answer):
     bundle: str | None
 
 
-class SourceAnswer(Answer):
+class SourceAnswer(GuardedSource):
     """A project, as the cluster knows it."""
 
     name: str
@@ -143,10 +144,6 @@ class SourceAnswer(Answer):
     commit: str = Field(description="The commit that is deployed; empty if it is not known.")
     members: list[SourceMember] = Field(description="Its workflows and services that you may see.")
     takes_ancestors: bool = Field(description="True if a deployment can have `ancestors`.")
-    is_guarded: bool = Field(
-        description="True if nothing outside the project can replace its members, and the schedules"
-        " of those that are gone get paused."
-    )
 
 
 class OriginRequest(Request):

@@ -15,7 +15,7 @@ from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.validation.locations import Locations, with_location
 from grampus.errors import InvalidInput, Problem
 from grampus.sdk.checkout.mistyped_patterns import mistyped_patterns
-from grampus.sdk.checkout.project_format import describe_other_format
+from grampus.sdk.checkout.project_format import UPGRADE, describe_format
 from grampus.sdk.loading.yaml.nodes import read_documents
 from grampus.sdk.tracing.repair_field import repair
 from grampus.system.project_root import PROJECT_FILE
@@ -71,8 +71,6 @@ def read_project_file(root: Path, *, with_dags: bool = False) -> ProjectFile:
         raise InvalidInput([Problem("has to be one document with the line `project: NAME`", file)])
     places = documents[0].places
     fields = {name: value for name, value in fields.items() if value is not None}
-    if fields.get("checks") in (1, 2):
-        del fields["checks"]  # It has no effect: every workflow gets all checks.
     if "project" in fields:
         fields["project"] = documents[0].written.get("project", fields["project"])
     if not (problems := [*_check(fields), *_check_format(fields, with_dags)]):
@@ -142,14 +140,10 @@ def _check(fields: dict[str, Any]) -> Iterator[Problem]:
 
 
 def _check_format(fields: dict[str, Any], with_dags: bool) -> Iterator[Problem]:
-    number = fields.get("format")
-    if with_dags and not fields.get("workflows") and number in (None, 3):
-        return
-    if type(number) is not int or number != 3:
-        yield Problem(describe_other_format("" if number is None else repr(number)), field="format")
-    elif not fields.get("workflows"):
-        text = "needs the folders or files to import: add a line such as `workflows: [workflows]`"
+    if text := describe_format(str(fields.get("format", ""))):
         yield Problem(text, field="format")
+    elif not (with_dags or fields.get("workflows")):
+        yield Problem(f"is missing: {UPGRADE}", field="workflows")
 
 
 def _unknown(fields: dict[str, Any], known: tuple[str, ...], path: str) -> Iterator[Problem]:

@@ -246,7 +246,6 @@ def _read_workflow(
     if "reuse" in raw and "reuse" in defaults:
         reader.add_problem("reuse", "is also in `defaults`: remove one of the two")
     defaults.setdefault("reuse", raw.get("reuse", project_reuse(folder)))
-    raw["data_rules"] = 3
     if lock := default_requires(folder):
         raw.setdefault("requires", lock)
     if "requires" in raw:
@@ -274,6 +273,7 @@ def _read_workflow(
         notify=read_notify(reader, raw.get("notify")),
         returns=raw.get("returns"),
         imported_from=raw.get("imported_from", ""),
+        data_rules=3,
         **{name: raw[name] for name in HEAD if name in raw},
     )
     if "overlap" in raw or workflow.max_active_runs:

@@ -30,7 +30,6 @@ _TYPES: dict[Convert, tuple[str, ...]] = {
     field_reader.integers: ("integer", "array"),
     field_reader.number: ("number",),
     field_reader.boolean: ("boolean",),
-    field_reader.data_rules: ("integer",),
     field_reader.duration: ("string", "number"),
     field_reader.lease: ("string", "number"),
     field_reader.cache: ("boolean", "string"),
