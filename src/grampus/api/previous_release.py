@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from pydantic import computed_field
+from starlette.types import Scope
 
+from grampus.api.headers import header_of
 from grampus.api.schemas.base import Answer
 
 
@@ -14,3 +16,11 @@ class GuardedSource(Answer):
     @property
     def is_guarded(self) -> bool:
         return True
+
+
+def keeps_manifest(scope: Scope) -> bool:
+    """Returns True if a new model version is to be stored without a change to `lenient`. Such a
+    client has a header for the opposite of that option, and sends none to repeat a manifest."""
+    if asked := header_of(scope, b"grampus-strict"):
+        return asked == "false"
+    return header_of(scope, b"user-agent") == "grampus/15"

@@ -23,8 +23,6 @@ MAX_FILES, MAX_MODEL_BYTES = 5_000, 64 << 30
 #: Path of the empty file that marks a version as strict. The mark is a file because released
 #: clients and workers refuse a manifest with a field that they do not know.
 STRICT_MARK = "grampus/strict"
-#: The header by which clients ask for that mark.
-STRICT_HEADER = "Grampus-Strict"
 #: Path of the file with the address that a version was downloaded from, with its commit.
 SOURCE_PATH = "grampus/source"
 #: Path of the JSON list of the inputs of a callable that are files.
@@ -128,10 +126,10 @@ class Manifest(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     @property
     def strict(self) -> bool:
         """True if the version refuses input that it would have to guess, and answers in the shape
-        of its own library. Other versions keep the behavior that their clients rely on."""
+        of its own library. Every version does, unless it was added with the option `lenient`."""
         return any(file.path == STRICT_MARK for file in self.files)
 
-    def with_strict(self, strict: bool = True) -> Manifest:
+    def with_strict(self, strict: bool) -> Manifest:
         """Returns the manifest with or without the mark of a strict version."""
         mark = (ModelFile(STRICT_MARK, 0, ()),) if strict else ()
         return replace(self, files=(*self.own_files, *mark))

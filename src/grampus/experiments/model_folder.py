@@ -71,7 +71,7 @@ def main() -> None:
         if isinstance(part.file.source, bytes)
         or any(map(part.file.source.resolve().is_relative_to, own))
     }
-    sys.stdout.buffer.write(msgpack.encode((manifest.with_strict(prepared.strict), made)))
+    sys.stdout.buffer.write(msgpack.encode((manifest.with_strict(True), made)))
 
 
 if __name__ == "__main__":

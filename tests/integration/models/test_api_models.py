@@ -71,22 +71,26 @@ def test_files_are_stored_before_the_version(tmp_path: Path) -> None:
     play(tmp_path, scenario)
 
 
-def test_a_version_is_strict_when_its_client_asks(tmp_path: Path) -> None:
+def test_a_version_is_only_lenient_when_its_client_asks(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         api = node.client
 
-        async def added() -> tuple[int, bool]:
-            made = (await add(api, b"one")).json()
+        async def added(**more: Any) -> tuple[int, bool]:
+            made = (await add(api, b"one", **more)).json()
             found = (await api.get(f"{MODELS}/delay/versions/{made['version']}")).json()
             assert (found["files"], found["hash"]) == (1, made["hash"])
             assert set(found["manifest"]) == set(manifest(b"one"))  # Released clients read it.
-            return made["version"], msgspec.convert(found["manifest"], Manifest).strict
+            assert found["lenient"] != msgspec.convert(found["manifest"], Manifest).strict
+            return made["version"], found["lenient"]
 
-        assert await added() == (1, False)
-        api.headers["Grampus-Strict"] = "true"
-        assert await added() == await added() == (2, True)
-        del api.headers["Grampus-Strict"]
-        assert await added() == (1, False)
+        assert await added() == await added() == (1, False)
+        assert await added(lenient=True) == (2, True)
+        # A client of 0.8 repeats a stored manifest without its header.
+        api.headers["User-Agent"] = "grampus/15"
+        assert await added() == (2, True)
+        for header, expected in (("true", (1, False)), ("false", (2, True))):
+            api.headers["Grampus-Strict"] = header
+            assert await added() == expected
 
     play(tmp_path, scenario)
 

@@ -10,12 +10,11 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
 
 import pytest
 
 from grampus import models
-from grampus.domain.model import Manifest
+from grampus.domain.model import STRICT_MARK
 from grampus.errors import ConditionFailed, InvalidInput, NotFound, Refused
 from grampus.sdk.client import Client
 from grampus.sdk.models.registry import MODELS
@@ -224,15 +223,30 @@ def test_an_alias_is_rolled_back_step_by_step(node: Node, grampus: Call) -> None
     assert "delay@prod" in grampus("model", "rollback", "delay@2")[2]
 
 
-def as_stored_by_early_releases():
-    return patch.object(Manifest, "with_strict", lambda manifest, *_: manifest)
+def test_a_model_is_the_same_from_every_client(grampus: Call, node: Node) -> None:
+    Path("m.pkl").write_bytes(pickle.dumps([1]))
+    with Client() as client:
+        for lenient in (False, True):
+            added = client.models.add("sdk", "m.pkl", lenient=lenient)
+            grampus("model", "add", "cli", "m.pkl", *["--lenient"] * lenient)
+            manifest = client.models.show(f"sdk@{added.version}").manifest
+            files = [each for each in manifest["files"] if each["path"] != STRICT_MARK]
+            body = {"manifest": manifest | {"files": files}} | (
+                {"lenient": True} if lenient else {}
+            )
+            client.models._api.post(
+                f"{MODELS}/http/versions", dict, body, headers={"User-Agent": "curl/8"}
+            )
+            for name in ("sdk", "cli", "http"):
+                found = client.models.show(f"{name}@{added.version}")
+                assert (found.hash, found.lenient) == (added.hash, lenient)
+            assert ("lenient" in grampus("model", "show", f"cli@{added.version}")[1]) == lenient
 
 
 def test_a_version_whose_columns_are_guessed_has_a_warning(grampus: Call, node: Node) -> None:
     Path("m.pkl").write_bytes(pickle.dumps([1]))
     with Client() as client:
-        with as_stored_by_early_releases():
-            client.models.add("old", "m.pkl")
+        client.models.add("old", "m.pkl", lenient=True)
         client.models.add("new", "m.pkl")
     for command in (["list"], ["show", "old"]):
         said = str(grampus("model", *command))
@@ -250,10 +264,9 @@ def test_show_lists_the_declared_columns(grampus: Call) -> None:
     assert version["columns"] == ["zip (text)", "day (datetime)"]
 
 
-def test_an_earlier_matrix_without_names_has_a_warning(grampus: Call) -> None:
-    with as_stored_by_early_releases():
-        grampus("model", "add", "bare", "1.onnx")
-        grampus("model", "add", "named", "1.onnx", "--columns", "a,b,c")
+def test_a_lenient_matrix_without_names_has_a_warning(grampus: Call) -> None:
+    grampus("model", "add", "bare", "1.onnx", "--lenient")
+    grampus("model", "add", "named", "1.onnx", "--lenient", "--columns", "a,b,c")
     said = grampus("model", "list")[2]
     assert "warning: bare@1 takes the columns of a request by position" in said
     assert "named" not in said

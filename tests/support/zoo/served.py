@@ -69,9 +69,7 @@ def add(entry: Entry, folder: Path, strict: bool = True) -> Path:
         path.parent.mkdir(parents=True, exist_ok=True)
         source = file.source
         path.write_bytes(source.read_bytes() if isinstance(source, Path) else source)
-    (version / "manifest.json").write_bytes(
-        (manifest.with_strict() if strict else manifest).content()
-    )
+    (version / "manifest.json").write_bytes(manifest.with_strict(strict).content())
     return version
 
 

@@ -154,6 +154,12 @@ def add(
             help="For an adapter such as LoRA: the folder or hf:// address of its base model.",
         ),
     ] = None,
+    lenient: Annotated[
+        bool,
+        typer.Option(
+            "--lenient", help="Guess the order and types of unclear columns instead of refusing."
+        ),
+    ] = False,
     trust_remote_code: Annotated[
         bool,
         typer.Option(
@@ -188,7 +194,8 @@ def add(
                 include=include or (), example=example, holdout=holdout, target=target,
                 columns=[each.strip() for each in (columns or "").split(",") if each.strip()],
                 types=types, replaceable=replaceable or (), task=task, base_model=base_model,
-                trust_remote_code=trust_remote_code, from_run=from_run, on_progress=progress,
+                trust_remote_code=trust_remote_code, from_run=from_run, lenient=lenient,
+                on_progress=progress,
             )  # fmt: skip
         except ConditionFailed as error:
             raise _not_as_expected(error, name) from error
@@ -416,6 +423,7 @@ def _print_version(version: ModelVersion, info: ModelInfo, columns: str) -> None
         "holdout": version.holdout,
         "takes": _tensors(signature.get("inputs")),
         "columns": columns,
+        "lenient": "yes" if version.lenient else "",
         "returns": _tensors(signature.get("outputs")),
         "needs": ", ".join(line for line in manifest.get("requires", ()) if line != KEEP_ORDER),
         "opens": manifest.get("entry", ""),

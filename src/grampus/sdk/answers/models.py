@@ -66,6 +66,7 @@ class ModelVersion(Struct, frozen=True, kw_only=True):
     `rejected`: if you asked for an alias whose version a service has rejected or rolled back, why
         batch jobs must not use it.
     `holdout`: its score beside the live version's, or why it has none; "" in a list.
+    `lenient`: whether it was added with that option; False in a list.
     """
 
     model: str
@@ -83,6 +84,7 @@ class ModelVersion(Struct, frozen=True, kw_only=True):
     manifest: dict[str, Any] | None = None
     rejected: str = ""
     holdout: str = ""
+    lenient: bool = False
 
     def __str__(self) -> str:
         return f"{self.model}@{self.version}"

@@ -42,8 +42,8 @@ class PreparedModel(Struct, frozen=True):
     learned: tuple[str, ...] = ()
     #: Warnings: what a user should know although the model can be added.
     notes: tuple[str, ...] = ()
-    #: Whether the server is asked to mark the version; see `Manifest.strict`.
-    strict: bool = True
+    #: The opposite of `Manifest.strict`.
+    lenient: bool = False
     doubts: Doubts = Doubts()
     gaps: Gaps = Gaps()
 

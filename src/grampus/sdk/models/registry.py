@@ -19,7 +19,6 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.domain.model import (
-    STRICT_HEADER,
     ModelFormat,
     ModelReference,
     manifest_hash,
@@ -98,6 +97,7 @@ class Models:
         trust_remote_code: bool = False,
         base_model: str | Path | None = None,
         from_run: str | None = None,
+        lenient: bool = False,
         on_progress: OnProgress = IGNORE,
     ) -> AddedModel:
         """Adds a model version, or returns the existing version with the same content.
@@ -133,6 +133,8 @@ class Models:
         `from_run`: takes `source` from the files that a task has kept, given as `RUN/TASK`, or
             `RUN/TASK.3` for an element. The version gets that task's modules, packages, lineage and
             last metrics, and `include` names its files too.
+        `lenient`: guesses the order and types of unclear columns instead of refusing them, and
+            answers in one format for all libraries.
         `on_progress`: called while files are downloaded, read and uploaded.
 
         If anything is wrong, it changes nothing and raises InvalidInput with the details.
@@ -175,8 +177,8 @@ class Models:
             if found is not None:
                 prepared = prepared.with_source(str(found.address))
             added = self.add_prepared(
-                name, prepared, metrics=metrics, alias=alias, if_version=if_version,
-                on_progress=on_progress, kept=kept,
+                name, replace(prepared, lenient=lenient), metrics=metrics, alias=alias,
+                if_version=if_version, on_progress=on_progress, kept=kept,
             )  # fmt: skip
         # The version has what it needs of these, even if it stores that in another form.
         given = (requires, example, holdout)
@@ -202,15 +204,17 @@ class Models:
         _check_names(name, alias)
         numbers = _numbers(metrics or {})
         manifest, parts = hash_files(prepared, on_progress)
+        manifest = manifest.with_strict(not prepared.lenient)
         body: dict[str, Any] = {
             "manifest": manifest, "metrics": numbers, "alias": alias,
             "if_version": if_version, "base": base, "origin": _own_attempt(),
         }  # fmt: skip
+        body |= {"lenient": True} if prepared.lenient else {}
         notes = prepared.notes
         if kept is not None:
             body |= {"origin": None, "from_run": kept.request}
             notes += kept.notes
-        added = self._add(name, body, parts, prepared.strict, on_progress)
+        added = self._add(name, body, parts, on_progress)
         mark_stored(each.source for each in prepared.files if isinstance(each.source, Path))
         return msgspec.structs.replace(
             added, format=manifest.format.value, size=manifest.size, notes=notes,
@@ -219,25 +223,20 @@ class Models:
 
     def _add_metrics(self, version: ModelVersion, metrics: Mapping[str, float]) -> None:
         """Adding the same manifest again only gives its version these metrics."""
-        body = {"manifest": version.manifest, "metrics": metrics}
+        body: dict[str, Any] = {"manifest": version.manifest, "metrics": metrics}
+        body |= {"lenient": True} if version.lenient else {}
         path = f"{_model_path(version.model)}/versions"
         self._api.post(path, AddedModel, body, headers=self._by())
 
     def _add(
-        self,
-        name: str,
-        body: dict[str, Any],
-        parts: dict[str, Part],
-        strict: bool,
-        on_progress: OnProgress,
+        self, name: str, body: dict[str, Any], parts: dict[str, Part], on_progress: OnProgress
     ) -> AddedModel:
         from grampus.sdk.models.upload import upload_parts
 
         path = f"{MODELS}/{segment(name)}/versions"
-        headers = {**self._by(), STRICT_HEADER: str(strict).lower()}
         for _ in range(MAX_UPLOADS):
             try:
-                return self._api.post(path, AddedModel, body, headers=headers)
+                return self._api.post(path, AddedModel, body, headers=self._by())
             except MissingFiles as error:
                 upload_parts(self._transport, parts, error.missing, on_progress)
         raise Refused("the servers lose the files that were uploaded: look at their disks")

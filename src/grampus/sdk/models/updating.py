@@ -99,7 +99,7 @@ def update_model(
             prepared = PreparedModel(
                 manifest.format, list_model_files(update.files), manifest.entry, manifest.signature,
                 manifest.requires, manifest.example, manifest.holdout, manifest.replaceable,
-                learned=(*manifest.learned, digest)[-MAX_LEARNED:], strict=manifest.strict,
+                learned=(*manifest.learned, digest)[-MAX_LEARNED:], lenient=not manifest.strict,
             )  # fmt: skip
             try:
                 added = models.add_prepared(

@@ -12,13 +12,14 @@ from dataclasses import replace
 from typing import Annotated, Any
 
 import msgspec
-from fastapi import Depends, Header, Path, Query, Request, Response
+from fastapi import Depends, Path, Query, Request, Response
 
 from grampus.api.attempt_credentials import find_attempt
 from grampus.api.backend import Backend
 from grampus.api.datasets.records import read_whole
 from grampus.api.dependencies import TheBackend, TheState, new_router, wait_until_current
 from grampus.api.lineage_recording import note_version_read, trace_new_versions
+from grampus.api.previous_release import keeps_manifest
 from grampus.api.problems import (
     WRITES,
     HttpProblem,
@@ -114,14 +115,6 @@ Which = Annotated[
     str, Path(alias="version", description="Number or alias.", max_length=64, examples=["3"])
 ]
 Alias = Annotated[str, Path(description="The alias.", max_length=64, examples=["prod"])]
-Strict = Annotated[
-    bool,
-    Header(
-        alias=model.STRICT_HEADER,
-        description="Make the version refuse input whose columns it would have to guess, and"
-        " respond in the format of its own library. Ignored until every server is upgraded.",
-    ),
-]
 Limit = Annotated[int, Query(ge=1, le=PAGE_LIMIT, description="Items on a page.")]
 
 
@@ -324,7 +317,6 @@ async def add_version(
     name: Name,
     actor: TheActor,
     body: Annotated[ModelVersionRequest, json_body(MANIFEST_LIMIT)],
-    strict: Strict = False,
 ) -> ModelVersionAdded:
     problems = check_model_name(name, "path.model")
     if body.alias is not None:
@@ -350,8 +342,8 @@ async def add_version(
     if body.manifest and (missing := await _missing(backend, uploads, manifest.blobs)):
         text = f"{len(missing)} parts of files are not stored: PUT them to /api/v1/model-files"
         raise HttpProblem("missing-files", text, more={"missing": missing})
-    if strict or manifest.strict:
-        manifest = manifest.with_strict()
+    if not keeps_manifest(request.scope):
+        manifest = manifest.with_strict(not body.lenient)
         if problems := check_manifest(manifest):
             raise InvalidInput(problems)
     content = manifest.content()
@@ -405,6 +397,7 @@ async def get_version(
         holdout=await backend.reads.query(read_holdout_note, name, found.version, rights.visible),
         **_version_fields(found, view.aliases),
         columns=await _read_columns(backend, manifest),
+        lenient=not manifest.strict,
         manifest=msgspec.json.decode(content),
     )
     return respond(answer, headers=tag.headers)

@@ -15,6 +15,10 @@ _IF_VERSION = (
     "Only if the alias names this version; 0: only if there is no such alias. Without it, the alias"
     " changes whatever it names."
 )
+_LENIENT = (
+    "The version guesses the order and types of unclear columns instead of refusing them, and"
+    " answers in one format for all libraries."
+)
 _METRICS = [{"auc": 0.91}]
 
 
@@ -48,6 +52,7 @@ class ModelVersionDetailAnswer(ModelVersionAnswer):
         description="The columns that an example table or `--type` has declared.",
         examples=[["area (number)"]],
     )
+    lenient: bool = Field(description=_LENIENT)
     rejected: str = Field(
         description="If you asked for an alias whose version a service has rejected or rolled back:"
         " why batch jobs must not use it, and what to do. Otherwise empty."
@@ -153,6 +158,7 @@ class ModelVersionRequest(Request):
         description="The kept files that it consists of. Their task is its origin, and gives it"
         " its last metrics. Without a `manifest`, the server makes one of these files.",
     )
+    lenient: bool = Field(default=False, description=_LENIENT)
 
 
 class ModelVersionAdded(Answer):
