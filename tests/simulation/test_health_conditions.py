@@ -5,10 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from grampus.domain.airflow.tasks import airflow_task
 from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.domain.health import work_rules
-from grampus.domain.workflow import Airflow, Resources, Retry, Schedule, Shell, Task, Workflow
+from grampus.domain.workflow import Resources, Retry, Schedule, Shell, Task, Workflow
 from grampus.ledger.alerts.commands import AddAlertRule, MuteAlerts
 from grampus.ledger.bucket.commands import ReportBucket, SetBucket
 from grampus.ledger.runs.commands import (
@@ -272,17 +271,3 @@ def test_an_ephemeral_or_removed_worker_is_not_missed(fleet, reason):
     assert fleet.after(25) == [("worker_unreachable", "w1")]
     fleet.db.execute(reason)
     assert fleet.after(6) == []
-
-
-def test_an_emulated_dag_is_listed_until_it_is_deployed_again(fleet):
-    def publish(**settings):
-        fleet.publish(airflow_task("t", Airflow("dag.py", "w", "t", settings=settings)))
-
-    publish(airflow=3)
-    assert fleet.after(10) == []
-    publish(airflow=2)
-    assert fleet.after(10) == fleet.after(10) == [("emulated_airflow", "w")]
-    fleet.election.replace_leader()
-    assert fleet.after(30) == [("emulated_airflow", "w")]
-    publish(airflow=2, assets=True)
-    assert fleet.after(10) == []

@@ -34,7 +34,6 @@ const TITLES: Record<string, string> = {
   scrub_overdue: "Server * can't check its files",
   backup_failed: "The backup of server * has failed",
   exposed_service: "Service * can be reached without a login",
-  emulated_airflow: "* may run on an emulation of Airflow 2",
   earlier_data_rules: "* was published under the earlier rules of data",
   private_notebook: "* shows a private notebook to its viewers",
   bucket: "The bucket is unavailable",

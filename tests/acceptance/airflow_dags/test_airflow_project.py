@@ -1,5 +1,4 @@
-"""DAGs run on a node with the library of Airflow 3, including those for Airflow 2 that the previous
-release has deployed for its emulation."""
+"""DAGs run on a node with the library of Airflow 3."""
 
 import json
 import re
@@ -8,18 +7,17 @@ from pathlib import Path
 import pytest
 
 from grampus.errors import InvalidInput, Refused
-from grampus.ledger.versions import RELEASED
-from tests.promises.releases import NEWEST, install, unpack_program
-from tests.support.processes.node import COMMAND, Ground
+from tests.support.processes.node import Ground
 from tests.support.requirements import AIRFLOW_PYTHON as PYTHON
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.airflow
 HEAD = "import os, signal, time\nfrom airflow.models import DAG, Variable\n"
 FILES = {
-    "airflow.yaml": """
-airflow: 2
-python: PYTHON
+    "airflow.yaml": f"""
+airflow: 3
+python: {PYTHON}
+env: {{AIRFLOW__SCHEDULER__CREATE_CRON_DATA_INTERVALS: "True"}}
 accept: [may_fail, deferred_keeps_slot]
 """,
     "plugins/own.py": """
@@ -29,8 +27,7 @@ class Own(AirflowPlugin):
     name, macros = "own", [twice]
 """,
     "include/words.py": "WORD = 'included'",
-    "dags/cases.py": (Path(__file__).parents[1] / "airflow_peer/cases_2.py").read_text(),
-    "dags/habits.py": (Path(__file__).parents[1] / "airflow_peer/habits_2.py").read_text(),
+    "dags/cases.py": (Path(__file__).parents[1] / "airflow_peer/project_cases.py").read_text(),
     "dags/at_home.py": (Path(__file__).parents[1] / "airflow_peer/at_home_2.py").read_text(),
     "dags/sql/day.sql": "SELECT '{{ ds }} {{ var.value.region }}'",
 }
@@ -63,48 +60,11 @@ def write_files(root, files):
     return root
 
 
-def deploy_with_release(ground, folder):
-    """Its Airflow imports the release's Grampus until this returns, and today's from then on."""
-    program, python = unpack_program(NEWEST, folder), folder / "python"
-    python.write_text(f'#!/bin/sh\nPYTHONPATH={program} exec {PYTHON} "$@"\n')
-    python.chmod(0o755)
-    settings = FILES["airflow.yaml"].replace("PYTHON", str(python))
-    root = write_files(folder / "project", FILES | {"airflow.yaml": settings})
-    today = ground.base_command
-    ground.base_command = [install(program, folder / "venv"), *COMMAND[1:]]
-    node = ground.start(slots=8)
-    try:
-        node.ready()
-        with ground.client(60) as client:
-            until(lambda: client.cluster().apply_version == RELEASED)
-            client.variables.put("count", "1")
-            client.variables.put("region", "eu")
-            shop = {"conn_type": "sqlite", "host": str(ground.folder / "shop.db")}
-            client.variables.put("shop", json.dumps(shop), kind="connection")
-        done = ground.cli("deploy", str(root))
-        assert done.returncode == 0, done.stdout + done.stderr
-        node.stop()
-    finally:
-        node.kill()
-        ground.kill_all()
-    ground.base_command = today
-    python.write_text(f'#!/bin/sh\nexec {PYTHON} "$@"\n')
-    return root
-
-
 @pytest.fixture(scope="module")
-def upgraded(tmp_path_factory):
-    """Returns a node's place, and the project with the emulation if this Airflow can run it."""
+def ground(tmp_path_factory):
     ground = Ground(tmp_path_factory.mktemp("node"))
-    if not any(Path(PYTHON).parents[1].glob("lib/*/site-packages/apache_airflow-3.3.*")):
-        return ground, None
-    return ground, deploy_with_release(ground, tmp_path_factory.mktemp("release"))
-
-
-@pytest.fixture(scope="module")
-def ground(upgraded):
-    with upgraded[0].up(slots=8):
-        yield upgraded[0]
+    with ground.up(slots=8):
+        yield ground
 
 
 @pytest.fixture(scope="module")
@@ -114,8 +74,14 @@ def client(ground):
 
 
 @pytest.fixture(scope="module")
-def deployed(upgraded):
-    return upgraded[1] or pytest.skip("the emulation of Airflow 2 runs only on Airflow 3.3")
+def deployed(ground, client, tmp_path_factory):
+    if not any(Path(PYTHON).parents[1].glob("lib/*/site-packages/apache_airflow-3.3.*")):
+        pytest.skip("these DAGs are written for Airflow 3.3")
+    client.variables.put("count", "1")
+    client.variables.put("region", "eu")
+    shop = {"conn_type": "sqlite", "host": str(ground.folder / "shop.db")}
+    client.variables.put("shop", json.dumps(shop), kind="connection")
+    client.deploy(write_files(tmp_path_factory.mktemp("project"), FILES))
 
 
 @pytest.fixture(scope="module")
@@ -152,21 +118,18 @@ def test_an_imported_dag_belongs_to_the_file_that_creates_it(planned):
     assert {Path(x.file).stem for x in planned.dags} & {"lends", "borrows"} == {"lends"}
 
 
-def test_emulated_dags_are_named_and_cannot_be_deployed_that_way_again(client, deployed):
-    def named():
-        return {each.subject for each in client.health() if each.kind == "emulated_airflow"}
-
-    until(lambda: {"old", "habits"} <= named())
+def test_files_for_airflow_2_cannot_be_deployed_on_airflow_3(client, tmp_path):
+    files = {"airflow.yaml": f"airflow: 2\npython: {PYTHON}\nproject: two", "dags/a.py": HEAD}
     with pytest.raises(Refused, match="pin the version of Airflow 2 that you use"):
-        client.deploy(deployed)
+        client.deploy(write_files(tmp_path, files))
 
 
-def test_old_names_and_dates_and_sensors_on_them(client, deployed):
+def test_dates_and_sensors_on_them(client, deployed):
     waiting = client.start("waiting", tick="2026-09-22T06:00")
     until(lambda: "condition" in client.task(waiting, "run").reason, 60)
-    tasks = finish(client, run := client.start("old", tick="2026-09-22T06:00"))
+    tasks = finish(client, run := client.start("dated", tick="2026-09-22T06:00"))
     assert (tasks["pulled"].state, tasks["not_pulled"].state) == ("SUCCEEDED", "SKIPPED")
-    assert value(client, run, "group__dates") == "2026-09-20 2026-09-21 2026-09-22 4"
+    assert value(client, run, "group__dates") == "2026-09-21 2026-09-22 4"
     assert value(client, run, "own") == [
         "included",
         "sqlite",
@@ -191,10 +154,6 @@ def check_at_home(client):
 
 def test_params_groups_templates_and_links(client, deployed):
     check_at_home(client)
-
-
-def test_habits_of_airflow_2_keep_their_meaning(client, deployed):
-    finish(client, client.start("habits", tick="2026-09-22"))
 
 
 def test_depends_on_past_waits_until_the_previous_tick_is_repaired(client, deployed):

@@ -178,6 +178,8 @@ def test_an_optuna_search_ends_in_a_served_model(ground, laptop):
     assert len(laptop.search_runs(laptop.get_experiment_by_name("optuna").experiment_id)) == 101
     assert "best_error" in cli(ground, "run", "metrics", run, "--metric", "best_error")
     assert serve(ground, "best", "tuned", FLOWERS) == [0, 2]
+    with ground.client() as client:
+        assert not client.models.show("tuned@1").lenient
 
 
 TRAINER = """

@@ -231,9 +231,8 @@ def test_a_model_is_the_same_from_every_client(grampus: Call, node: Node) -> Non
             grampus("model", "add", "cli", "m.pkl", *["--lenient"] * lenient)
             manifest = client.models.show(f"sdk@{added.version}").manifest
             files = [each for each in manifest["files"] if each["path"] != STRICT_MARK]
-            body = {"manifest": manifest | {"files": files}} | (
-                {"lenient": True} if lenient else {}
-            )
+            body = {"manifest": manifest | {"files": files}}
+            body |= {"lenient": True} if lenient else {}
             client.models._api.post(
                 f"{MODELS}/http/versions", dict, body, headers={"User-Agent": "curl/8"}
             )

@@ -15,7 +15,7 @@ PLATFORM_FILES = ("-o", "python_files=test_*.py *_test.py platforms/check_*.py")
 #: Reasons for skipping a test that no installation can remove.
 INAPPLICABLE = (
     "Airflow 2.9 has no",
-    "the emulation of Airflow 2 runs only on",
+    "these DAGs are written for",
     "at this isolation level",
 )
 

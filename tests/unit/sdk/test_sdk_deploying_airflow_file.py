@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import httpx
 import pytest
 
-from grampus.domain.airflow.facts import IMPORTS_VARIABLE, VERSION_VARIABLE
+from grampus.domain.airflow.facts import IMPORTS_VARIABLE
 from grampus.domain.airflow.own_sections import SECTIONS_VARIABLE, add_sections
 from grampus.domain.airflow.versions import DEFAULT_REQUIREMENTS, LIMITS_OF_2
 from grampus.errors import InvalidInput
@@ -219,10 +219,10 @@ def test_the_variables_of_tasks(tmp_path, version, catchup):
     files = {"a.py": "import airflow.b\nfrom airflow.a import x", "b.txt": "import airflow.c"}
     write_files(tmp_path, files)
     syntax = "AIRFLOW__CORE__DAG_IGNORE_FILE_SYNTAX"
-    file = AirflowFile(version, env={syntax: "glob", VERSION_VARIABLE: "1"})
+    file = AirflowFile(version, env={syntax: "glob", IMPORTS_VARIABLE: "1"})
     env = environment_of(file, tmp_path.iterdir(), {syntax: "regexp"})
-    names = syntax, VERSION_VARIABLE, IMPORTS_VARIABLE, "AIRFLOW__SCHEDULER__CATCHUP_BY_DEFAULT"
-    assert list(map(env.get, names)) == ["glob", str(version), "airflow.a airflow.b", catchup]
+    names = syntax, IMPORTS_VARIABLE, "AIRFLOW__SCHEDULER__CATCHUP_BY_DEFAULT"
+    assert list(map(env.get, names)) == ["glob", "airflow.a airflow.b", catchup]
 
 
 CONFIG = """

@@ -300,14 +300,16 @@ def test_a_name_does_not_make_a_folder_a_project(tmp_path):
 
 
 @pytest.mark.parametrize("project", [None, "project: shop\npools: {db: 1}"])
-def test_dags_need_no_format_unless_there_are_workflows_beside_them(write, project):
+def test_only_workflows_beside_dags_must_be_listed(write, project):
     dag = "from airflow import DAG\ndag = DAG('workflow')"
     root = write({"grampus.yaml": project or "", "airflow.yaml": "airflow: 3", "dags/d.py": dag})
     if project is None:
         (root / "grampus.yaml").unlink()
     assert bundles(root) == {}
     (root / "a.yaml").write_text(yaml("a"))
-    with pytest.raises(InvalidInput, match=r"a\.yaml: declares a workflow .*`format: 3`") as caught:
+    with pytest.raises(
+        InvalidInput, match=r"a\.yaml: declares a workflow .*`workflows: "
+    ) as caught:
         bundles(root)
     assert ("`project: shop`" in str(caught.value)) == (project is None)
     assert list(bundles(write({}))) == ["a"]

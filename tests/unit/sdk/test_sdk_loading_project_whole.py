@@ -57,7 +57,7 @@ def test_workflows_are_found_by_importing(tmp_path: Path, text: str) -> None:
 @pytest.mark.parametrize(
     ("name", "text", "error"),
     [
-        ("grampus.yaml", "project: p\nformat: 3", "needs the folders"),
+        ("grampus.yaml", "project: p\nformat: 3", "workflows: is missing"),
         ("grampus.yaml", "project: p\nformat: 4", "not a known format"),
         ("flows/helper.py", "import no_such_module", "cannot be imported.*inside the task"),
         ("grampus.yaml", FILES["grampus.yaml"] + "\nparts: [taems/*]", "matches no folder"),

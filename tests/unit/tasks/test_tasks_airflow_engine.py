@@ -193,17 +193,8 @@ def test_paths_of_airflows_image_are_found_in_code_that_a_dag_imports(tmp_path, 
     assert found == {"dags/a.py:2": gone, "helper.py:1": gone}
 
 
-@pytest.mark.parametrize(
-    ("version", "accepts", "is_deployed", "runs"),
-    [
-        ("3.3.2", False, True, True),
-        ("3.3.2", True, False, False),
-        ("3.2.2", False, True, False),
-        ("3.2.2", True, True, True),
-        ("2.10.5", True, True, True),
-    ],
-)
-def test_only_deployed_dags_are_emulated(monkeypatch, version, accepts, is_deployed, runs):
-    monkeypatch.setattr(library, "version", lambda: version)
-    with nullcontext() if runs else pytest.raises(TaskFailure, match="version of Airflow 2"):
-        library.check_version(Settings(2, untested=accepts), is_deployed)
+@pytest.mark.parametrize("accepts", [False, True])
+def test_files_for_airflow_2_do_not_run_on_airflow_3(monkeypatch, accepts):
+    monkeypatch.setattr(library, "version", lambda: "3.3.2")
+    with pytest.raises(TaskFailure, match=r"pin the version of Airflow 2 .* deploy again"):
+        library.check_version(Settings(2, untested=accepts))

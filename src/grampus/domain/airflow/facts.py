@@ -10,8 +10,7 @@ from msgspec import Struct
 from grampus.domain.airflow.tasks import plain_name
 from grampus.domain.workflow import Airflow, Asset, AssetCondition, Length
 
-#: For the fork server, which gets no settings: `Settings.airflow`, and the modules to import.
-VERSION_VARIABLE = "_GRAMPUS_AIRFLOW"
+#: For the fork server, which gets no settings: the modules to import.
 IMPORTS_VARIABLE = "_GRAMPUS_AIRFLOW_IMPORTS"
 _NAME_LIMIT = 64
 

@@ -34,7 +34,7 @@ def why_unsupported(library: str, written_for: int, accepts_untested: bool) -> s
     if library.startswith("3.") and written_for == 2:
         return (
             f"{found}, but airflow.yaml says `airflow: 2`: pin the version of Airflow 2 that you"
-            " use, or change that to `airflow: 3`"
+            " use, or change that to `airflow: 3`, and deploy again"
         )
     if successor := successor_of(library):
         return (

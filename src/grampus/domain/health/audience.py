@@ -17,7 +17,6 @@ _OF_WORKFLOWS = (
     "unfinished_dates",
     "exposed_service",
     "private_notebook",
-    "emulated_airflow",
     "earlier_data_rules",
 )
 

@@ -189,17 +189,6 @@ def judge_unguarded(workflows: Sequence[str]) -> Iterator[Condition]:
         )
 
 
-def judge_emulated(workflows: Sequence[str]) -> Iterator[Condition]:
-    for name in workflows:
-        yield Condition(
-            "emulated_airflow",
-            name,
-            f"{name} may run on an emulation of Airflow 2, which can change what it does",
-            "pin the versions of Airflow and its providers that you use, and deploy it again",
-            "warning",
-        )
-
-
 def judge_private_notebooks(workflows: Sequence[str]) -> Iterator[Condition]:
     for name in workflows:
         yield Condition(

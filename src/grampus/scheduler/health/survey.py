@@ -14,7 +14,6 @@ from grampus.domain.health.crowding import judge_open_keys, judge_usage, usage_o
 from grampus.domain.health.damage import judge_damage
 from grampus.domain.health.settings import judge_look_ups, judge_settings
 from grampus.ledger.access.scopes import list_with_all_keys
-from grampus.ledger.airflow.emulated import list_emulated
 from grampus.ledger.datasets.earlier_workflows import (
     join_conditions,
     judge_earlier,
@@ -52,9 +51,6 @@ class Survey:
         self._schedules: set[str] | None = None
         #: The published workflows that run a private notebook. None stands for any.
         self._in_homes: list[str] | None = None
-        #: The DAGs that were emulated at the last look, and all that were published since. None
-        #: stands for any.
-        self._may_be_emulated: set[str] | None = None
         #: The conditions of workflows from the earlier data rules. None before the raise.
         self._earlier: dict[str, Condition] | None = None
         #: The workflows that were published or deleted since the last look at those.
@@ -74,8 +70,6 @@ class Survey:
                     self._schedules.add(event.workflow)
             elif isinstance(event, WorkflowApplied | WorkflowDeleted):
                 self._republished.add(event.workflow)
-                if self._may_be_emulated is not None:
-                    self._may_be_emulated.add(event.workflow)
 
     async def find(self, listed: Sequence[Condition]) -> list[Condition | Unknown]:
         """`listed` is the list so far."""
@@ -90,7 +84,6 @@ class Survey:
             *await self._find_skipping(),
             *await self._dates.find(listed),
             *await self._find_private_notebooks(),
-            *await self._find_emulated(),
             *rules.judge_exposed(await self._query(list_exposed)),
             *rules.judge_bucket(await self._query(queries.read_bucket_problems)),
             *(each for usage in await self._query(read_usage) for each in judge_usage(usage)),
@@ -206,12 +199,6 @@ class Survey:
         if self._in_homes != []:
             self._in_homes = await self._query(list_published_in_homes, self._in_homes)
         return list(rules.judge_private_notebooks(self._in_homes or ()))
-
-    async def _find_emulated(self) -> list[Condition]:
-        among, self._may_be_emulated = self._may_be_emulated, set()
-        found = [] if among == set() else await self._query(list_emulated, among)
-        self._may_be_emulated.update(found)
-        return list(rules.judge_emulated(found))
 
     async def _find_skipping(self) -> list[Condition]:
         names = None if self._schedules is None else sorted(self._schedules)

@@ -49,7 +49,7 @@ def warm_up() -> None:
 
 def run(attempt: Attempt) -> Outcome:
     settings = msgspec.convert(attempt.step.settings, Settings)
-    library.check_version(settings, is_deployed=bool(attempt.step.file))
+    library.check_version(settings)
     root = Path(attempt.spec.bundle or ".").absolute()
     # Without a fork server, importing Airflow may need the project's code: an XCom backend, say.
     library.import_from(root, settings)
@@ -62,10 +62,9 @@ def run(attempt: Attempt) -> Outcome:
     _load()
     from grampus.tasks.airflow import names, parsing, reading, runtime
 
-    if not library.is_emulating(settings):
-        library.add_own_sections()
-        library.export_paths(root, settings)
-        watch_backends(names.conf, attempt.cluster)
+    library.add_own_sections()
+    library.export_paths(root, settings)
+    watch_backends(names.conf, attempt.cluster)
     if own and attempt.step.home:
         attempt.cluster.on_read = cache(partial(warn_of_other_home, root, attempt.step.home))
         for name in attempt.spec.task.env:  # Their values may be secrets.
@@ -89,8 +88,7 @@ def run(attempt: Attempt) -> Outcome:
     if attempt.step.role == "callbacks":
         return runtime.run_callbacks(dag, supervisor)
     task = dag.task_dict[attempt.step.task]
-    if not library.is_emulating(settings):
-        share_packages()
+    share_packages()
     if attempt.killed:
         runtime.report_retry(task, supervisor)
     return runtime.run_task(task, supervisor)

@@ -13,15 +13,13 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
-from grampus.domain.airflow.facts import IMPORTS_VARIABLE, VERSION_VARIABLE, Settings
+from grampus.domain.airflow.facts import IMPORTS_VARIABLE, Settings
 from grampus.domain.airflow.own_sections import add_sections
 from grampus.domain.airflow.versions import why_unsupported, why_wrong_python
 from grampus.tasks.failure import TaskFailure
 
 #: What the runner imports, and Airflow doesn't require.
 _RUNNER_PACKAGES = ("cloudpickle", "cronsim", "msgspec")
-#: The only version of Airflow on which the emulation is tested.
-_EMULATOR = "3.3."
 
 
 @cache
@@ -42,16 +40,9 @@ def is_before(major: int, minor: int) -> bool:
     return tuple(map(int, version().split(".")[:2])) < (major, minor)
 
 
-def is_emulating(settings: Settings) -> bool:
-    """Returns True if files for Airflow 2 run on Airflow 3, as earlier releases deployed them."""
-    return settings.airflow == 2 and not is_airflow_2()
-
-
-def check_version(settings: Settings, is_deployed: bool = False) -> None:
+def check_version(settings: Settings) -> None:
     """Raises TaskFailure if the DAGs can't run on this Airflow, or Airflow on this Python."""
-    may_emulate = is_deployed and (settings.untested or version().startswith(_EMULATOR))
-    written_for = 3 if may_emulate and is_emulating(settings) else settings.airflow
-    text = why_unsupported(version(), written_for, settings.untested)
+    text = why_unsupported(version(), settings.airflow, settings.untested)
     if text := text or why_wrong_python(version(), sys.version_info[:2]):
         raise TaskFailure(text)
 
@@ -93,10 +84,6 @@ def load_airflow_3() -> None:
     # Nothing may be imported from a folder that anybody could create again.
     sys.path[:] = [each for each in sys.path if not each.startswith(home)]
     settings.PLUGINS_FOLDER = os.devnull
-    if os.environ.get(VERSION_VARIABLE) == "2":
-        from grampus.tasks.airflow import version_2
-
-        version_2.install()
 
 
 def add_own_sections() -> None:

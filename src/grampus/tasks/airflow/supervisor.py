@@ -25,8 +25,6 @@ from grampus.tasks.airflow.other_runs import DagRun, Runs
 from grampus.tasks.airflow.prior_xcoms import prior_runs
 from grampus.tasks.failure import TaskFailure, one_line
 
-#: Stands for Airflow 2's `key=None`, which pulls what a task has pushed last.
-ANY_KEY = "<any key>"
 #: Requests that say how the task has ended.
 ENDS = ("SucceedTask", "TaskState", "RetryTask", "RescheduleTask", "DeferTask")
 #: Requests that only serve Airflow's web pages, or that the task's `timeout` covers.
@@ -160,8 +158,6 @@ class Supervisor:
         if not getattr(request, "include_prior_dates", False):
             yield self._xcoms(request, index)
             return
-        if self.settings.airflow == 2:  # It expects one value where this library returns a list.
-            self._refuse("reading the XComs of earlier runs (include_prior_dates)")
         is_single = only is not None
         for run in prior_runs(self.runs, request.dag_id, request.run_id, latest_first=is_single):
             yield self._xcoms_in(run, request, index)
@@ -180,8 +176,6 @@ class Supervisor:
             if task not in self._fetched or task not in self.upstream:
                 self._fetched[task] = self.cluster.xcoms(name_of(task))
             found = self._fetched[task]
-        if request.key == ANY_KEY:
-            return {at: list(found[at].values())[-1] for at in sorted(found) if found[at]}
         return {at: found[at][request.key] for at in sorted(found) if request.key in found[at]}
 
     def _get_xcom(self, request: Any) -> Any:

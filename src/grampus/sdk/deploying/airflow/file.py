@@ -11,7 +11,7 @@ from typing import Any, Literal
 import msgspec
 from msgspec import Struct
 
-from grampus.domain.airflow.facts import IMPORTS_VARIABLE, VERSION_VARIABLE
+from grampus.domain.airflow.facts import IMPORTS_VARIABLE
 from grampus.domain.airflow.tables import DIFFERENCES
 from grampus.domain.definition.origin import SOURCE_FORMAT, SOURCE_NAME
 from grampus.domain.scalars.suggestions import did_you_mean
@@ -166,7 +166,7 @@ def environment_of(
     texts = (head_of(path) for path in sorted(paths) if path.suffix == ".py")
     counts = Counter(name.decode() for text in texts for name in _IMPORT.findall(text))
     imports = " ".join(sorted(name for name, _ in counts.most_common(_MAX_IMPORTS)))
-    own = {VERSION_VARIABLE: str(file.airflow), IMPORTS_VARIABLE: imports}
+    own = {IMPORTS_VARIABLE: imports}
     env = {**_SETTINGS, **(_SETTINGS_OF_2 if file.airflow == 2 else {}), **config, **file.env}
     # These are paths of Airflow's server. Attempts set them to the folders in the bundle.
     return {name: text for name, text in env.items() if name not in FOLDER_VARIABLES} | own

@@ -1,4 +1,4 @@
-"""DAGs as people wrote them for Airflow 2, and for what `dag.test()` can't show."""
+"""DAGs for what `dag.test()` can't show."""
 
 import os
 import signal
@@ -7,57 +7,44 @@ import time
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from airflow import DAG
-from airflow.decorators import dag, task
-from airflow.hooks.base_hook import BaseHook
-from airflow.models import BaseOperator, Variable
-from airflow.operators.bash_operator import BashOperator
-from airflow.operators.dummy import DummyOperator
-from airflow.operators.python import get_current_context
-from airflow.operators.python_operator import BranchPythonOperator, PythonOperator
-from airflow.operators.trigger_dagrun import TriggerDagRunOperator
-from airflow.providers.http.operators.http import SimpleHttpOperator  # noqa: F401
-from airflow.providers.sqlite.operators.sqlite import SqliteOperator
-from airflow.sensors.external_task import ExternalTaskSensor
-from airflow.utils.dates import days_ago
-from airflow.utils.decorators import apply_defaults
+from airflow.providers.common.sql.operators.sql import SQLExecuteQueryOperator
+from airflow.providers.standard.operators.bash import BashOperator
+from airflow.providers.standard.operators.empty import EmptyOperator
+from airflow.providers.standard.operators.python import BranchPythonOperator, PythonOperator
+from airflow.providers.standard.operators.trigger_dagrun import TriggerDagRunOperator
+from airflow.providers.standard.sensors.external_task import ExternalTaskSensor
+from airflow.sdk import DAG, BaseHook, BaseOperator, TaskGroup, Variable, dag, task
 from airflow.utils.session import create_session
-from airflow.utils.task_group import TaskGroup
-from airflow.utils.trigger_rule import TriggerRule
 from include.words import WORD
 
-DAILY = {"schedule_interval": "0 6 * * *", "start_date": datetime(2020, 1, 1)}
+DAILY = {"schedule": "0 6 * * *", "start_date": datetime(2020, 1, 1)}
 
 
 class OwnOperator(BaseOperator):
-    @apply_defaults
-    def __init__(self, *args, **kwargs):
-        super().__init__(*args, **kwargs)
-
     def execute(self, context):
-        return [WORD, BaseHook.get_connection("shop").conn_type, get_current_context()["run_id"]]
+        return [WORD, BaseHook.get_connection("shop").conn_type, context["run_id"]]
 
 
-def push(execution_date, ti):
-    ti.xcom_push(key="day", value=execution_date.day)
+def push(logical_date, ti):
+    ti.xcom_push(key="day", value=logical_date.day)
 
 
-def choose(ti):
+def choose(logical_date, ti):
     assert ti.xcom_pull("push", key="unset", default=1) == 1
-    return "pulled" if ti.xcom_pull(key="day") == ti.execution_date.day else "not_pulled"
+    return "pulled" if ti.xcom_pull("push", key="day") == logical_date.day else "not_pulled"
 
 
-with DAG("old", schedule_interval="0 6 * * *", start_date=days_ago(400), concurrency=4):
+with DAG("dated", max_active_tasks=4, **DAILY):
     (
-        PythonOperator(task_id="push", python_callable=push, provide_context=True)
+        PythonOperator(task_id="push", python_callable=push)
         >> BranchPythonOperator(task_id="choose", python_callable=choose)
-        >> [DummyOperator(task_id="pulled"), DummyOperator(task_id="not_pulled")]
-        >> OwnOperator(task_id="own", trigger_rule=TriggerRule.NONE_FAILED_OR_SKIPPED)
+        >> [EmptyOperator(task_id="pulled"), EmptyOperator(task_id="not_pulled")]
+        >> OwnOperator(task_id="own", trigger_rule="none_failed_min_one_success")
     )
     with TaskGroup("group"):
-        command = "echo {{ prev_ds }} {{ ds }} {{ next_ds }} {{ macros.own.twice(2) }}"
+        command = "echo {{ ds }} {{ data_interval_end | ds }} {{ macros.own.twice(2) }}"
         BashOperator(task_id="dates", bash_command=command)
-    SqliteOperator(task_id="query", sqlite_conn_id="shop", sql="sql/day.sql")
+    SQLExecuteQueryOperator(task_id="query", conn_id="shop", sql="sql/day.sql")
 
 with DAG("waiting", **DAILY):
     for name, options in {
@@ -66,7 +53,7 @@ with DAG("waiting", **DAILY):
         "group": {"external_task_group_id": "group"},
         "deferred": {"external_task_id": "own", "deferrable": True},
     }.items():
-        ExternalTaskSensor(task_id=name, external_dag_id="old", poke_interval=1, **options)
+        ExternalTaskSensor(task_id=name, external_dag_id="dated", poke_interval=1, **options)
 
 
 @dag(**DAILY)
@@ -81,10 +68,10 @@ def past():
 
 past()
 
-with DAG("target", schedule_interval=None):
+with DAG("target"):
     BashOperator(task_id="echo", bash_command="echo {{ dag_run.conf.word }} {{ run_id }}")
 
-with DAG("triggering", schedule_interval=None):
+with DAG("triggering"):
     same = {
         "trigger_dag_id": "target",
         "trigger_run_id": "mine",
@@ -116,7 +103,7 @@ def record(what):
 CALLBACKS = {"on_failure_callback": record("failure"), "on_success_callback": record("success")}
 
 with DAG("calling", default_args=CALLBACKS, **CALLBACKS):
-    DummyOperator(task_id="empty")
+    EmptyOperator(task_id="empty")
     PythonOperator(
         task_id="dies",
         python_callable=lambda: os._exit(9),
@@ -132,14 +119,14 @@ with DAG("calling", default_args=CALLBACKS, **CALLBACKS):
         on_retry_callback=record("retry"),
     )
     PythonOperator(task_id="term", python_callable=lambda: signal.raise_signal(signal.SIGTERM))
-    DummyOperator(task_id="broken", on_success_callback=lambda context: 1 / 0)
+    EmptyOperator(task_id="broken", on_success_callback=lambda context: 1 / 0)
 
 with DAG("slow", dagrun_timeout=timedelta(seconds=2), **CALLBACKS):
     PythonOperator(task_id="sleeps", python_callable=lambda: time.sleep(600))
 
 with DAG("changing"):
     for number in range(int(Variable.get("count"))):
-        PythonOperator(task_id=f"set_{number}", python_callable=lambda: Variable.set("count", 2))
+        PythonOperator(task_id=f"set_{number}", python_callable=lambda: Variable.set("count", "2"))
 
 with DAG("swallowing"):
 
