@@ -64,7 +64,7 @@ def test_files_are_stored_before_the_version(tmp_path: Path) -> None:
         found = (await api.get(f"{MODELS}/delay/versions/1")).json()
         assert (found["files"], found["size"], found["metrics"]) == (2, 6, {"auc": 0.9, "n": 3})
         assert found["manifest"]["signature"]["inputs"][0]["shape"] == [-1, 3]
-        parts = [file["parts"] for file in found["manifest"]["files"]]
+        parts = [file["parts"] for file in found["manifest"]["files"] if file["size"]]
         contents = [(await api.get(f"{FILES}/{hash}")).content for (hash,) in parts]
         assert contents == [b"one", b"two"]
 

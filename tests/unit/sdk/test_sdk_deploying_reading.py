@@ -270,6 +270,7 @@ def test_format_3_changes_nothing(write):
         files = {"grampus.yaml": f"project: shop\nworkflows: [.]\n{line}", "a.py": python("a")}
         (loaded,) = load(root := write(files))
         found.append(loaded.workflow.tasks[0].action)
+        assert len(bundles(root)) == 1
         with imported(root / "a.py") as module:
             module.a.local()
     assert found[0] == found[1]

@@ -50,9 +50,9 @@ def check_alias(name: str, field: str) -> list[Problem]:
 
 def check_manifest(manifest: Manifest) -> list[Problem]:
     """Returns all problems of a manifest."""
-    if len(manifest.files) > MAX_FILES:
+    if len(manifest.own_files) > MAX_FILES:
         text = f"a model has at most {MAX_FILES} files: put them into an archive"
-        return [Problem(text, field="manifest.files", found=str(len(manifest.files)))]
+        return [Problem(text, field="manifest.files", found=str(len(manifest.own_files)))]
     return [
         *_check_files(manifest.files),
         *_check_named_files(manifest),

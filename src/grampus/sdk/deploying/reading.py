@@ -103,7 +103,7 @@ def load_project(project: Project) -> list[Loaded]:
         data_files = [each for each in others if each.suffix != ".py"]
         project.imports.save([project.root / PROJECT_FILE, *data_files])
     problems += project.problems
-    if "format" not in project.file.places:
+    if not project.file.workflows:
         problems += _beside_dags(project)
     if has_dags and not loaded:
         project.skipped.clear()  # Such as the YAML files of a DAG factory.
