@@ -174,7 +174,7 @@ class JoinHandler:
             spent = answer.code in ("no-token", "used", "expired")
             reason = answer.reason + _how_to_make_token(join, named=not spent)
             raise (Unauthorized if spent else Refused)(reason)
-        return replace(issued, ephemeral=True, group=str(answer)) if join.ephemeral else issued
+        return replace(issued, group=str(answer)) if join.ephemeral else issued
 
     def _check(self, join: Join) -> None:
         """Raises an error unless the request is valid, apart from its token."""

@@ -14,6 +14,7 @@ from msgspec import Meta, Struct
 
 from grampus.domain.airflow.homes import GivenHome
 from grampus.domain.cache.entries import CacheOffer, CacheUse
+from grampus.domain.datasets.formats import NEWEST_FORMAT
 from grampus.domain.datasets.versions import (
     MAX_TASK_DATASETS,
     Change,
@@ -152,7 +153,7 @@ class Invocation(Struct, frozen=True, array_like=True):
     #: Warnings about those files, for the attempt's report.
     file_warnings: tuple[str, ...] = ()
     #: The format in which to store `datasets`, unless their bases have a newer one.
-    dataset_format: int = 1
+    dataset_format: int = NEWEST_FORMAT
     #: Warnings about them, for the attempt's report.
     dataset_warnings: tuple[str, ...] = ()
     #: The team whose folder and walls it gets; "" without isolation.
@@ -360,6 +361,6 @@ MAX_RUNS_TO_CHECK = 1_000
 
 class FindDeleted(Struct, frozen=True, array_like=True, tag="find-deleted"):
     """Asks which of these runs do not exist any more. A worker sends it on the bulk lane after it
-    has registered, if `Registered.finds_deleted` is set. Answered by Forget."""
+    has registered. Answered by Forget."""
 
     runs: Annotated[list[str], Meta(max_length=MAX_RUNS_TO_CHECK)]

@@ -60,8 +60,8 @@ class Joined(Struct, frozen=True, array_like=True, tag="joined"):
     ca_key: bytes
     #: Addresses where the servers listen for nodes.
     servers: tuple[str, ...]
-    #: Confirms `Join.ephemeral`. Only workers of 0.7 read it.
-    ephemeral: bool = False
+    #: Keeps the position of the next field.
+    unused: bool = False
     #: For an ephemeral worker: the group that its token names, or "".
     group: str = ""
 

@@ -59,17 +59,17 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     processors: Count = 0
     #: True if the worker cannot run interpreters of notes, because Jupyter is not installed there.
     lacks_jupyter: bool = False
-    #: Only servers of 0.7 read this field, and the others that are always True.
-    takes_secrets: bool = True
+    #: The unused fields keep the positions of the others.
+    unused_1: bool = True
     #: The newest apply version whose definitions of tasks it can execute.
     definitions: Count = 0
-    takes_grants: bool = True
+    unused_2: bool = True
     #: Numbers of attempts that have succeeded, and whose reports are not acknowledged.
     results: Annotated[tuple[Count, ...], Meta(max_length=MAX_RESULTS)] = ()
     #: HOST:PORT of the servers that did not answer the worker's last try since its last
     #: registration. If the leader is among them, a follower reports that to the leader.
     unreachable: Annotated[tuple[str, ...], Meta(max_length=MAX_UNREACHABLE)] = ()
-    opens_bulk: bool = True
+    unused_3: bool = True
     labels: Annotated[dict[str, str], Meta(max_length=MAX_WORKER_LABELS)] = {}
     #: The host at which other members of a gang reach its machine.
     address: Annotated[str, Meta(max_length=255)] = ""
@@ -86,12 +86,12 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     site: Annotated[str, Meta(max_length=255)] = ""
     #: True has the effect of `Drain`, and False undoes it.
     draining: bool = False
-    takes_visits: bool = True
-    takes_pins: bool = True
+    unused_4: bool = True
+    unused_5: bool = True
     #: Files that tasks wrote in these times may be incomplete, so the leader warns their runs.
     power_cuts: Annotated[tuple[UnsyncedTime, ...], Meta(max_length=MAX_POWER_CUTS)] = ()
-    gives_diagnostics: bool = True
-    takes_member_files: bool = True
+    unused_6: bool = True
+    unused_7: bool = True
     #: Its level (`domain.access.isolation`), and what is missing, with the remedy.
     isolation: str = "none"
     isolation_gap: str = ""
@@ -101,9 +101,9 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     path: Annotated[str, Meta(max_length=4_096)] = ""
     #: What this connection goes through, such as "server b"; "" if it is direct.
     route: Annotated[str, Meta(max_length=400)] = ""
-    calls_back: bool = True
-    #: True if it understands `ConnectCommand`.
-    streams_commands: bool = False
+    unused_8: bool = True
+    #: Servers of 0.8 need it to be True.
+    unused_9: bool = True
 
 
 class Registered(Struct, frozen=True, array_like=True, tag="registered"):
@@ -114,12 +114,12 @@ class Registered(Struct, frozen=True, array_like=True, tag="registered"):
     servers: tuple[str, ...] = ()
     #: True if the servers keep copies of the output of attempts, which the worker sends in PutLogs.
     keeps_logs: bool = False
-    #: Only workers of 0.7 read this field, and the others that are always True.
-    finds_deleted: bool = True
+    #: The unused fields keep the positions of the others.
+    unused_1: bool = True
     #: As in `Pong`.
     workers: Count = 0
-    keeps_metrics: bool = True
-    drains: bool = True
+    unused_2: bool = True
+    unused_3: bool = True
     #: The URLs of the API of the servers that are alive, for attempts that are already running.
     api: tuple[str, ...] = ()
 

@@ -109,8 +109,8 @@ class PutBlob(Struct, frozen=True, array_like=True, tag="put-blob"):
     last: bool
     #: Size of the whole blob, for which the receiver books room; 0 if the sender does not say.
     size: int = 0
-    #: Only servers of 0.7 read this field.
-    knows_streams: bool = True
+    #: Workers of 0.8 send True in this position.
+    unused: bool = True
 
 
 class PutBlobs(Struct, frozen=True, array_like=True, tag="put-blobs"):

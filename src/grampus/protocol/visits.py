@@ -14,7 +14,6 @@ SSH_COMMAND = "grampus-sshd"
 #: How many commands a worker runs at once.
 MAX_COMMANDS = 32
 #: Completes "this client", "worker NAME" and the like.
-TOO_OLD_FOR_COMMANDS = "is from before Grampus 0.8, which changed how SSH and `run exec` connect"
 
 
 class SshLogin(Struct, frozen=True):
@@ -41,7 +40,7 @@ class StartCommand(Struct, frozen=True, array_like=True, tag="start-command"):
     term: str = ""
     #: Whose share of the worker's commands it uses; "" without users.
     account: str = ""
-    #: The key of its stream (`rpc.wire.command_stream`). A server of 0.7 sends none.
+    #: The key of its stream (`rpc.wire.command_stream`).
     key: bytes = b""
 
 

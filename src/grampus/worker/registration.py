@@ -183,7 +183,6 @@ class Registration:
             isolation_gap=". ".join(filter(None, (level.gap, *self._surprises()))),
             power_cuts=self._power_cuts(),
             misplaced_settings=offer.misplaced_settings,
-            streams_commands=True,
         )
 
     def on_confirmed(self, sent: int) -> None:

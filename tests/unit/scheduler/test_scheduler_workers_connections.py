@@ -38,7 +38,6 @@ from grampus.protocol import (
     Reports,
     Stamp,
     StampUpdate,
-    StartCommand,
 )
 from grampus.scheduler.core.inputs import (
     EnvironmentsReported,
@@ -396,14 +395,6 @@ async def test_the_previous_release_is_the_oldest_that_can_register() -> None:
     assert not office.events
     answer = await roster.on_request(one, worker(definitions=OLDEST_DEFINITIONS))
     assert isinstance(answer, Registered)
-
-
-@looped
-async def test_a_worker_of_the_last_release_is_given_no_command() -> None:
-    roster, _, (line, _) = a_roster(Clock())
-    await register(roster, line)
-    with pytest.raises(Refused, match=r"worker w1 is from before Grampus 0\.8.*upgrade it"):
-        await roster.visit(StartCommand(7, 1, "id", [], key=b"key"))
 
 
 class Intake:

@@ -102,7 +102,6 @@ class Machine:
         invocation = Invocation(
             run="r", workflow=workflow, version=1, task="t", attempt=attempt, fencing_token=1,
             spec=spec, params=b"{}", tick=0, tz="UTC", bundle=None, inputs={}, datasets=given,
-            dataset_format=2,
         )  # fmt: skip
         (work := self.folder / f"copies/{self.count}").mkdir(parents=True)
         staged = StagedAttempt(self.count, invocation, f"r/t.{self.count}", True, folder=str(work))

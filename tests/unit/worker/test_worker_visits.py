@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from grampus.errors import NotFound, Refused
-from grampus.protocol import ConnectCommand, OpenPort, StartCommand
+from grampus.protocol import ConnectCommand, OpenPort
 from grampus.worker.visits import visits
 
 SESSION = 7
@@ -104,11 +104,6 @@ def test_the_folder_of_tmux_is_removed_with_its_task(worker, tmp_path):
         worker._tmux_folders[n] = str(tmp_path / str(n))
     worker._check()
     assert [each.name for each in tmp_path.iterdir()] == ["1"]
-
-
-def test_a_command_from_a_server_of_the_last_release_is_refused(worker):
-    with pytest.raises(Refused, match="upgrade all servers"):
-        asyncio.run(worker.answer(StartCommand(SESSION, 1, "id", [])))
 
 
 @pytest.mark.parametrize(

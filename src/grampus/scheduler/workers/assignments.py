@@ -84,7 +84,6 @@ from grampus.scheduler.workers.given_datasets import (
     AssignedDatasets,
     may_get_many,
     read_assigned,
-    with_format,
 )
 from grampus.scheduler.workers.given_dates import DatesReader
 from grampus.scheduler.workers.given_homes import GivenHomes
@@ -358,8 +357,6 @@ class AssignmentBuilder:
                 passes_exception=run.is_called and passes_exception(run.graph, order.index),
             ),
         )  # fmt: skip
-        if datasets:
-            assign = with_format(assign)
         if task.requires or model is not None:
             pins = read_scope(self._queries, order.run, order.index)
             assign = replace(assign, invocation=replace(assign.invocation, pins=pins))

@@ -72,7 +72,7 @@ from grampus.protocol import (
     version_mismatch_reason,
 )
 from grampus.protocol.handshake import DEPOSED
-from grampus.protocol.visits import TOO_OLD_FOR_COMMANDS, StartCommand, VisitRequest
+from grampus.protocol.visits import VisitRequest
 from grampus.rpc.connection import Connection
 from grampus.rpc.subject import Subject
 from grampus.scheduler.core.inputs import (
@@ -595,11 +595,7 @@ class WorkerConnections:
         """Passes a visitor's request to the worker of its session."""
         if request.session not in self._control:
             raise ServerUnreachable("the task's worker is not connected")
-        worker = self._names[request.session]
-        if isinstance(request, StartCommand):
-            if not self._registrations[request.session].streams_commands:
-                raise Refused(f"worker {worker} {TOO_OLD_FOR_COMMANDS}: upgrade it")
-        return await self.request_worker(worker, request, within)
+        return await self.request_worker(self._names[request.session], request, within)
 
     async def diagnose(self, question: GetDiagnostics, within: float) -> Message:
         """Passes the question to the worker of its session."""

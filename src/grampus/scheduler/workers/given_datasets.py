@@ -8,7 +8,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from grampus.domain.datasets.formats import NEWEST_FORMAT
 from grampus.domain.datasets.no_data import empty_key
 from grampus.domain.datasets.options import DatasetUse, uses_of
 from grampus.domain.datasets.partition_names import depth_of, is_pattern, select
@@ -41,7 +40,6 @@ from grampus.ledger.runs.partition_rows import (
 )
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.work.dated_reads import refuse_at_start
-from grampus.protocol import Assign
 from grampus.storage.sqlite import Database
 
 #: The root indexes in one assignment have at most so many bytes. Further ones are sent as blobs.
@@ -228,7 +226,3 @@ def _describe_unknown(name: str, may_be_optional: bool) -> str:
             " in `reads`"
         )
     return text
-
-
-def with_format(assign: Assign) -> Assign:
-    return replace(assign, invocation=replace(assign.invocation, dataset_format=NEWEST_FORMAT))

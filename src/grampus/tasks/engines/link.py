@@ -30,8 +30,6 @@ Purpose = Literal["status", "folder", "mlflow"]
 class Hello(Struct, frozen=True):
     rank: int
     purpose: Purpose
-    #: Only 0.7 reads this field.
-    forwards_mlflow: bool = True
 
 
 class Welcome(Struct, frozen=True):

@@ -303,12 +303,12 @@ class Ready(Struct, frozen=True, array_like=True, tag="ready"):
     running: list[KnownAttempt]
     #: How many endpoints it runs beside its slots.
     endpoints: int = 0
-    #: Only workers of 0.7 read this field, and the others that are always True.
-    takes_secrets: bool = True
+    #: The unused fields keep the positions of the others.
+    unused_1: bool = True
     #: As in `protocol.Register`. The worker reports no higher number than the warden, because forks
     #: of the warden execute Python tasks.
     definitions: int = 0
-    takes_grants: bool = True
+    unused_2: bool = True
     #: How it limits attempts: `cgroup v2`, `cgroup v1` or `watched`; "" if it cannot.
     limits: str = ""
     #: The setting `cgroup` with which it was started.
@@ -317,12 +317,11 @@ class Ready(Struct, frozen=True, array_like=True, tag="ready"):
     takes_mounts: bool = False
     #: The copy of Grampus from which it runs; "" if it runs from the installation.
     release: str = ""
-    #: Release 0.5.0 has `takes_layers` here.
-    unused: bool = False
+    unused_3: bool = False
     #: How it isolates teams (`isolation.walls`), or else why it can't.
     isolation: str = ""
     why_no_isolation: str = ""
-    takes_read_only: bool = True
+    unused_4: bool = True
 
 
 class KeptSecrets(Struct, frozen=True, array_like=True, tag="secrets"):

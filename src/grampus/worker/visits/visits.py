@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from grampus.domain.access.shares import describe_account, share_of
 from grampus.errors import NotFound, Refused, ServerUnreachable
 from grampus.protocol import CommandReady, ConnectCommand, OpenPort, PortOpened, StartCommand
-from grampus.protocol.visits import MAX_COMMANDS, TOO_OLD_FOR_COMMANDS, VisitRequest
+from grampus.protocol.visits import MAX_COMMANDS, VisitRequest
 from grampus.rpc.address import host_and_port
 from grampus.rpc.dialer import DIRECT, describe
 from grampus.rpc.wire.tickets import TICKET_MARK
@@ -101,8 +101,6 @@ class Visits:
             return await self._open_port(request)
         if isinstance(request, ConnectCommand):
             await self._connect(request)
-        elif not request.key:
-            raise Refused(f"a server {TOO_OLD_FOR_COMMANDS}: upgrade all servers")
         elif request.id not in self._commands:
             try:
                 await self._start(request)

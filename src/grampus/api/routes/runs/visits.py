@@ -43,7 +43,6 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import AttemptView, TaskView
 from grampus.ledger.services.queries.interpreters import read_interpreter
 from grampus.protocol import StartCommand
-from grampus.protocol.visits import TOO_OLD_FOR_COMMANDS
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
 _PROBLEMS = responses("not-found", "ambiguous-id", "conflict")
@@ -158,7 +157,8 @@ async def start_command(
     await _admit_command(owner, rights, run)
     if not body.key:
         raise Refused(
-            f"this client {TOO_OLD_FOR_COMMANDS}: install the release of the servers here"
+            "this client is from before Grampus 0.8, which changed how SSH and `run exec` connect:"
+            " install the release of the servers here"
         )
     attempt = await _find_attempt(backend, run, task)
     await record(backend, f"{run}/{task}: {shlex.join(body.command) or 'shell'}"[:200])
