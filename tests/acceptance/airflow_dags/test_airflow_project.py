@@ -29,6 +29,12 @@ class Own(AirflowPlugin):
     "include/words.py": "WORD = 'included'",
     "dags/cases.py": (Path(__file__).parents[1] / "airflow_peer/project_cases.py").read_text(),
     "dags/at_home.py": (Path(__file__).parents[1] / "airflow_peer/at_home_2.py").read_text(),
+    "dags/changing.py": """
+from airflow.sdk import DAG, Variable, task
+with DAG("changing"):
+    for number in range(int(Variable.get("count"))):
+        task(lambda: Variable.set("count", "2"), task_id=f"set_{number}")()
+""",
     "dags/sql/day.sql": "SELECT '{{ ds }} {{ var.value.region }}'",
 }
 FAULTY = {
@@ -184,8 +190,9 @@ def test_each_callback_is_called_once(client, deployed, tmp_path):
 
 
 def test_a_changed_graph_fails(client, deployed):
-    finish(client, client.start("changing"))
-    assert "grampus deploy" in finish(client, client.start("changing"), "FAILED")["set_0"].reason
+    tasks = finish(client, client.start("changing"), "FAILED")
+    assert tasks["set_0"].state == "SUCCEEDED"
+    assert "grampus deploy" in tasks["airflow_callbacks"].reason
 
 
 def test_a_refused_request_fails_the_task_that_ignores_it(client, deployed):

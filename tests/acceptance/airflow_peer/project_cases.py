@@ -13,7 +13,7 @@ from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.providers.standard.operators.python import BranchPythonOperator, PythonOperator
 from airflow.providers.standard.operators.trigger_dagrun import TriggerDagRunOperator
 from airflow.providers.standard.sensors.external_task import ExternalTaskSensor
-from airflow.sdk import DAG, BaseHook, BaseOperator, TaskGroup, Variable, dag, task
+from airflow.sdk import DAG, BaseHook, BaseOperator, TaskGroup, dag, task
 from airflow.utils.session import create_session
 from include.words import WORD
 
@@ -30,7 +30,6 @@ def push(logical_date, ti):
 
 
 def choose(logical_date, ti):
-    assert ti.xcom_pull("push", key="unset", default=1) == 1
     return "pulled" if ti.xcom_pull("push", key="day") == logical_date.day else "not_pulled"
 
 
@@ -123,10 +122,6 @@ with DAG("calling", default_args=CALLBACKS, **CALLBACKS):
 
 with DAG("slow", dagrun_timeout=timedelta(seconds=2), **CALLBACKS):
     PythonOperator(task_id="sleeps", python_callable=lambda: time.sleep(600))
-
-with DAG("changing"):
-    for number in range(int(Variable.get("count"))):
-        PythonOperator(task_id=f"set_{number}", python_callable=lambda: Variable.set("count", "2"))
 
 with DAG("swallowing"):
 

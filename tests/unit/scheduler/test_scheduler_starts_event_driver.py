@@ -126,5 +126,5 @@ def test_an_event_whose_expression_exceeds_a_limit_stays_in_its_group(monkeypatc
     shop = Shop()
     shop.order("ann")
     driver = EventDriver(Ledger(shop), Ledger(shop), Time())
-    (command,) = asyncio.run(driver._commands(shop.epoch, *next_events(shop.queries, "w", 1)))
+    command = asyncio.run(driver._command(shop.epoch, *next_events(shop.queries, "w", 1)))
     assert (command.group, command.fire.outcome) == ("ann", "failed")

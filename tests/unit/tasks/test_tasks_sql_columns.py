@@ -1,5 +1,6 @@
 """How `sql` tasks pass on bytes and JSON, and what they warn of. Only SQLite is real here."""
 
+from contextlib import nullcontext
 from decimal import Decimal
 from types import SimpleNamespace
 from unittest.mock import Mock
@@ -9,6 +10,7 @@ import sqlalchemy
 
 from grampus.domain.run_warnings import MAX_TASK_WARNINGS
 from grampus.domain.scalars.database_values import BytesText, JsonArray, JsonString, NumberText
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.sql import binary_columns, binding, json_columns, script_log
 from grampus.tasks.sql.statements import split_statements
 
@@ -32,22 +34,27 @@ def values(text, **params):
 
 
 @pytest.mark.parametrize(
-    ("code", "sent", "refused"),
+    ("code", "sent"),
     [
-        (":a, :b", [b"a", b"b"], 0),
-        ("decode(:a, 'base64'), :b", ["YQ==", b"b"], 0),
-        (":a, FROM_BASE64(:b::text)", [b"a", "Yg=="], 0),
-        ("decode(:a, 'BASE64'), :a", ["YQ==", b"a"], 0),
-        ("decode(:a, 'hex'), 'base64', :b", [b"a", b"b"], 0),
-        ("decode('YQ==', 'base64'), :b", [b"b"], 0),
-        ("decode(trim(:a), 'base64'), :b", ["YQ==", "Yg=="], 1),
-        ("decode(x, 'base64'), :a, :b", ["YQ==", "Yg=="], 2),
+        (":a, :b", [b"a", b"b"]),
+        ("decode(:a, 'base64'), :b", ["YQ==", b"b"]),
+        (":a, FROM_BASE64(:b::text)", [b"a", "Yg=="]),
+        ("decode(:a, 'BASE64'), :a", ["YQ==", b"a"]),
+        ("decode(:a, 'hex'), 'base64', :b", [b"a", b"b"]),
+        ("decode('YQ==', 'base64'), :b", [b"b"]),
     ],
 )
-def test_bytes_stay_text_where_the_statement_decodes_them(code, sent, refused):
-    params, refusals = {"a": BytesText("YQ=="), "b": BytesText("Yg==")}, []
-    bound = binding.bind(statement(f"SELECT {code}"), params, "postgresql", refusals.append)
-    assert (list(bound.values.values()), len(refusals)) == (sent, refused)
+def test_bytes_stay_text_where_the_statement_decodes_them(code, sent):
+    assert values(f"SELECT {code}", a=BytesText("YQ=="), b=BytesText("Yg==")) == sent
+
+
+@pytest.mark.parametrize(
+    ("code", "name"),
+    [("decode(trim(:a), 'base64'), :b", "b"), ("decode(x, 'base64'), :a, :b", "a")],
+)
+def test_bytes_are_refused_where_the_statement_may_decode_them(code, name):
+    with pytest.raises(TaskFailure, match=f"whether :{name} should be bytes"):
+        values(f"SELECT {code}", a=BytesText("YQ=="), b=BytesText("Yg=="))
 
 
 @pytest.mark.parametrize(
@@ -103,13 +110,13 @@ def test_only_a_stored_json_null_is_a_warning(warnings, kind, table, raw, warned
     ],
 )
 def test_base64_is_refused_only_in_a_binary_column(warnings, target, rows, refused):
-    refusals = []
+    refusal = pytest.raises(TaskFailure, match=r"(?i)column t\.data ") if refused else nullcontext()
     engine = sqlalchemy.create_engine("sqlite://", poolclass=sqlalchemy.NullPool)
     with engine.connect() as connection:
         connection.exec_driver_sql("CREATE TABLE t (name TEXT, data BLOB)")
         sql = f"INSERT INTO {target} VALUES "
-        binary_columns.check_binary_columns(connection, sql, rows, refusals.append)
-    assert ["column t.data " in each.lower() for each in refusals] == [True] * refused
+        with refusal:
+            binary_columns.check_binary_columns(connection, sql, rows)
     assert warnings == []
 
 
