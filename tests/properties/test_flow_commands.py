@@ -20,7 +20,21 @@ from grampus.domain.workflow import PoolClaim, Retry, Shell, StartWorkflow, Task
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.pools.commands import SetPool
 from grampus.ledger.runs import commands as c
-from grampus.ledger.runs.flow_commands import Decision, NewRun, WaitDecision
+from grampus.ledger.runs.flow_commands import (
+    CancelTask,
+    CollectMap,
+    DecideTasks,
+    DecideWaits,
+    Decision,
+    EndCleanup,
+    FillMap,
+    NewRun,
+    PassToSubRuns,
+    SetTask,
+    SubmitPart,
+    TrimRun,
+    WaitDecision,
+)
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.versions import newest
 from tests.support.worlds.world import World
@@ -100,14 +114,14 @@ class Chaos(World):
         run, workflow, tasks = rng.choice(found)
         task = f"t{rng.randrange(tasks)}"
         state = rng.choice([TaskState.SUCCEEDED, TaskState.SKIPPED, TaskState.FAILED])
-        part = c.SubmitPart(now, new, workflow, 1, b"{}", "q", 0, now, run, task)
+        part = SubmitPart(now, new, workflow, 1, b"{}", "q", 0, now, run, task)
         commands: list[Any] = [
-            c.CancelRun(now, run, "ann"), c.EndCleanup(now, run, "ann"), c.DeleteRun(now, run),
+            c.CancelRun(now, run, "ann"), EndCleanup(now, run, "ann"), c.DeleteRun(now, run),
             c.PauseRun(now, run, "ann"), c.ResumeRun(now, run, "ann"), part,
             c.RetryRun(now, run, "", "ann"), c.RetryRun(now, run, task, "ann"),
-            c.CancelTask(now, run, task, "ann"), c.SetTask(now, run, task, state, None, "ann"),
+            CancelTask(now, run, task, "ann"), SetTask(now, run, task, state, None, "ann"),
             c.PauseWorkflow(now, name, True), c.PauseWorkflow(now, name, False),
-            c.TrimRun(now, run, 2), SetPool(now, "p", rng.choice([0, 3]), "ann"),
+            TrimRun(now, run, 2), SetPool(now, "p", rng.choice([0, 3]), "ann"),
         ]  # fmt: skip
         self.do(rng.choice(commands))
 
@@ -132,24 +146,24 @@ class Chaos(World):
 
     def open_passes(self) -> Iterator[Any]:
         for (run,) in self.rows("SELECT run FROM passing ORDER BY run"):
-            yield c.PassToSubRuns(self.now, self.scheduler.epoch, run)
+            yield PassToSubRuns(self.now, self.scheduler.epoch, run)
 
     def open_work(self, well: bool) -> Iterator[Any]:
         now, epoch, rng = self.now, self.scheduler.epoch, self.rng
         for *key, kind in self.rows("SELECT run, idx, opened, kind FROM work ORDER BY opened"):
             if kind == "fill":
-                yield c.FillMap(now, epoch, *key)
+                yield FillMap(now, epoch, *key)
             elif kind in ("collect", "partial"):
-                yield c.CollectMap(now, epoch, *key, PARTIAL if kind == "partial" else None)
+                yield CollectMap(now, epoch, *key, PARTIAL if kind == "partial" else None)
             elif kind == "wait":
                 outcome = "done" if well else rng.choice(["done", "fail", "expire"])
-                yield c.DecideWaits(now, epoch, (WaitDecision(*key, outcome, "", None),))
+                yield DecideWaits(now, epoch, (WaitDecision(*key, outcome, "", None),))
             else:
                 outcome = "go" if well else rng.choice(["go", "go", "go", "fail"])
                 decision = Decision(
                     *key, outcome, "", total=rng.choice([0, 1, 4]), start=NewRun(1, b"{}")
                 )
-                yield c.DecideTasks(now, epoch, (decision,))
+                yield DecideTasks(now, epoch, (decision,))
 
     def graph(self, workflow: str) -> Graph:
         graph = self.queries().graph(workflow, 1)

@@ -31,8 +31,8 @@ from grampus.domain.secrets.connection import Connection, ConnectionKind
 from grampus.domain.values.trailer import Trailer
 from grampus.errors import NotFound, Refused, ServerUnreachable
 from grampus.ledger.bucket.queries import StorageView
+from grampus.ledger.commands import Command
 from grampus.ledger.keys.join_tokens import TokenRow
-from grampus.ledger.proposer import AnyCommand
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.runs.reason_codes import Explanation
@@ -41,7 +41,7 @@ from grampus.protocol import Invocation, LogChunk, ReadLog, ServiceTraffic, Traf
 
 
 class ProposeCommands(Protocol):
-    async def __call__(self, *commands: AnyCommand) -> list[object]:
+    async def __call__(self, *commands: Command) -> list[object]:
         """Returns one answer or `Refusal` per command, after the commit.
 
         Raises Overloaded, Stopped, OutcomeUnknown, and InvalidInput if a command is too large."""

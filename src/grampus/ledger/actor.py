@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import msgspec
-from msgspec import Struct
+
+from grampus.ledger.commands import Command
 
 #: Code of the refusal of an `As` whose caller has other rights now.
 STALE_RIGHTS = "stale-rights"
@@ -11,7 +12,7 @@ STALE_RIGHTS = "stale-rights"
 NO_STAMP = -1
 
 
-class As(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="as"):
+class As(Command, frozen=True, tag="as"):
     """Applies `command` for a caller if their rights are still those that the server has checked,
     and writes a row of the audit log. Answer: that of `command`, or the refusal `stale-rights`.
 

@@ -5,3 +5,10 @@ AFTER_ALERT_VERSION = 16  # A task whose run an alert has started can send any c
 
 #: The apply version that brings a command, by its tag.
 NEW_COMMANDS: dict[str, int] = {}
+#: The apply version that brings a field of an older command, by the command's tag and the field's
+#: name. An entry stays after its release, because it decides how the command is encoded.
+NEW_FIELDS: dict[str, dict[str, int]] = {
+    "deploy": {"needs": 16},
+    "publish-all": {"needs": 16},
+    "submit-trial-group": {"needs": 16},
+}

@@ -25,11 +25,18 @@ from grampus.domain.cluster.history import REVISIONS_PER_HISTORY
 from grampus.errors import Diverged, FolderError, Outdated, VersionMismatch
 from grampus.ledger import versions
 from grampus.ledger.access.key_series import KeySeries
-from grampus.ledger.actor import without_actor
+from grampus.ledger.actor import As, without_actor
+from grampus.ledger.alerts.commands import AfterAlert
 from grampus.ledger.batch import Batch
 from grampus.ledger.calls.commands import is_few_calls
 from grampus.ledger.checksum import checksum
-from grampus.ledger.commands import COMMAND_TYPES, RaiseVersion, ReportChecksum, TakeChecksum
+from grampus.ledger.commands import (
+    COMMAND_TYPES,
+    RaiseVersion,
+    ReportChecksum,
+    TakeChecksum,
+    needed_version,
+)
 from grampus.ledger.datasets.large_tables import LargeTables
 from grampus.ledger.dispatch.dispatcher import Dispatcher
 from grampus.ledger.header import APPLIED, check_wal
@@ -267,17 +274,17 @@ class Ledger:
     def check_apply_version(self, commands: Sequence[bytes]) -> None:
         """Checks that every server can apply `commands`. Can be called on any thread.
 
-        Raises VersionMismatch when a command, or the definition in it, needs a newer apply version.
-        So no command enters the log before all servers can decode and apply it."""
+        Raises VersionMismatch when a command, one of its fields or the definition in it needs a
+        newer apply version. So no command enters the log before all servers can decode and apply
+        it."""
         version = self._version  # Another thread may raise it meanwhile.
         if version == self._newest:
             return
-        known = self._dispatcher.known
-        for data in (*commands, *map(without_actor, commands)):
+        for data in commands:
             command = self._decoder.decode(data)
-            kind = type(command)
-            unknown = kind not in known and kind not in COMMAND_TYPES
-            if unknown or getattr(command, "needs", 1) > version:
+            if isinstance(command, As | AfterAlert) and command.command:
+                self.check_apply_version([command.command])
+            if max(needed_version(command), getattr(command, "needs", 0)) > version:
                 raise VersionMismatch(
                     f"the cluster is at apply version {version}, and this needs a newer one:"
                     " install the newest Grampus on every server (grampus cluster status shows"

@@ -22,7 +22,7 @@ from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.homes.commands import PlaceHome
 from grampus.ledger.isolation.events import IsolationChanged
 from grampus.ledger.outputs.commands import KeepListed
-from grampus.ledger.proposer import AnyCommand, Proposer
+from grampus.ledger.proposer import Proposer
 from grampus.ledger.run_warnings.commands import RecordProcess
 from grampus.ledger.runs.commands import Command, Refusal, ReportAttempt
 from grampus.ledger.runs.events import (
@@ -38,7 +38,6 @@ from grampus.ledger.runs.flow_commands import DecideTasks
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.runs.story import listed
-from grampus.ledger.services.commands import ServiceCommand
 from grampus.ledger.vault.events import VaultChanged
 from grampus.protocol import Forget, Message, RunEnded
 from grampus.scheduler.core import input_locations
@@ -225,7 +224,7 @@ class SchedulerDriver:
         for run in decisions.runs_to_reload:
             self._inbox.append(self._state_loader.load_run(run))
 
-    async def propose_reports(self, reports: Sequence[Command | ServiceCommand]) -> list[object]:
+    async def propose_reports(self, reports: Sequence[Command]) -> list[object]:
         """Proposes reports of attempts and decisions, together with the starts of tasks that become
         ready with them. Returns the answers to `reports`, and raises what `Proposer.propose`
         does."""
@@ -253,7 +252,7 @@ class SchedulerDriver:
                 raise NoQuorum(answer.reason)
         return answers[: len(reports)]
 
-    def _note_locations(self, reports: Sequence[AnyCommand]) -> None:
+    def _note_locations(self, reports: Sequence[Command]) -> None:
         if (scheduler := self.scheduler) is None:
             return
         for report in reports:
@@ -267,7 +266,7 @@ class SchedulerDriver:
                 readers = self._state_loader.load_readers(ended.run, ended.index)
                 scheduler.queue.inputs.on_result(ended, report.output.size, readers)
 
-    def _early_starts(self, reports: Sequence[AnyCommand]) -> list[SchedulerCommand]:
+    def _early_starts(self, reports: Sequence[Command]) -> list[SchedulerCommand]:
         scheduler, starts = self.scheduler, list[SchedulerCommand]()
         if scheduler is None or not may_start_early(scheduler):
             return starts

@@ -23,7 +23,6 @@ from grampus.domain.cluster.pace import barrier_gap_s
 from grampus.errors import GrampusError, OutcomeUnknown, Overloaded, first_error
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import BeginLeadership, Command, Refusal
-from grampus.ledger.services.commands import ServiceCommand
 from grampus.scheduler.core.inputs import SchedulerInput
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.driver import SchedulerDriver
@@ -160,7 +159,7 @@ class Leadership:
         if self._driver is not None:
             self._driver.add_inputs(inputs)
 
-    async def propose_reports(self, *reports: Command | ServiceCommand) -> list[object]:
+    async def propose_reports(self, *reports: Command) -> list[object]:
         """Proposes reports like `SchedulerDriver.propose_reports`, or without early starts if this
         server does not lead."""
         if self._driver is None:

@@ -15,7 +15,8 @@ from collections.abc import Sequence
 
 from grampus.consensus.interfaces import Stopped
 from grampus.errors import GrampusError, InvalidInput, NoQuorum, NotLeader, Overloaded
-from grampus.ledger.proposer import AnyCommand, Proposer
+from grampus.ledger.commands import Command
+from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import Refusal
 
 log = logging.getLogger("grampus.master")
@@ -29,7 +30,7 @@ class LeadershipLost(GrampusError):
 
 
 async def propose_or_refuse(
-    proposer: Proposer, commands: Sequence[AnyCommand], retry_s: float
+    proposer: Proposer, commands: Sequence[Command], retry_s: float
 ) -> list[object]:
     """Returns an answer or a `Refusal` for each command. If the log accepted none of them, it waits
     `retry_s` seconds first, so that the caller can propose again immediately.
@@ -56,7 +57,7 @@ async def propose_or_refuse(
 
 
 async def propose_as_leader(
-    proposer: Proposer, commands: Sequence[AnyCommand], retry_s: float
+    proposer: Proposer, commands: Sequence[Command], retry_s: float
 ) -> list[Refusal]:
     """Proposes commands that carry an epoch, as `propose_or_refuse` does, and returns the refusals.
     Raises LeadershipLost if that epoch is over."""

@@ -11,12 +11,12 @@ import logging
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from grampus.ledger.commands import Command
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.events import ServiceChanged
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
-from grampus.ledger.services.commands import ServiceCommand
 from grampus.ledger.services.queries.requests import list_probations, list_watched
 from grampus.ledger.services.queries.services import list_updates
 from grampus.ledger.services.queries.views import Probation, UpdateInStep, WatchedService
@@ -79,9 +79,9 @@ class ServiceUpdateDriver:
             else:
                 await self._changed.wait()
 
-    def _decide(self, judged: _Judged) -> list[ServiceCommand]:
+    def _decide(self, judged: _Judged) -> list[Command]:
         counts, at = self._counts, self._clock.now()
-        commands: list[ServiceCommand] = []
+        commands: list[Command] = []
         commands += decide_all(judged.updates, counts, at, self._clock.is_trusted())
         commands += counts.errors.decide(self._clock.ticks(), at, judged.services)
         commands += judge_probations(judged.probations, counts, at)

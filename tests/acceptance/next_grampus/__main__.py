@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
-from msgspec import Struct
 
 from grampus.api.short_path.handler import Handler, Unusual
 from grampus.cli.main import main
@@ -20,6 +19,7 @@ from grampus.domain import required_version
 from grampus.domain.workflow import Workflow
 from grampus.ledger import versions
 from grampus.ledger.apply_versions import NEW_COMMANDS
+from grampus.ledger.commands import Command
 from grampus.ledger.dispatch.table import HANDLERS
 from grampus.ledger.keys import handlers as cluster_handlers
 from grampus.ledger.keys.commands import Put
@@ -32,7 +32,7 @@ NOW = versions.newest()
 NEXT = NOW + 1
 
 
-class Mark(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="mark"):
+class Mark(Command, frozen=True, tag="mark"):
     at: int
     key: bytes
 

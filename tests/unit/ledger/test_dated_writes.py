@@ -14,7 +14,8 @@ from grampus.errors import Refused
 from grampus.ledger.datasets.history import read_origin
 from grampus.ledger.datasets.undo_plan import plan_undo, read_undone_runs
 from grampus.ledger.date_states.states import read_states
-from grampus.ledger.runs.commands import DeleteWorkflow, PauseRun, RetryRun, SubmitPart, SubmitRun
+from grampus.ledger.runs.commands import DeleteWorkflow, PauseRun, RetryRun, SubmitRun
+from grampus.ledger.runs.flow_commands import SubmitPart
 from tests.support.worlds.datasets_site import change, reader, writer
 from tests.support.worlds.table_site import ITEM, TODAY, TableSite, reads
 from tests.support.worlds.writers_site import CALLER, WritersSite, writes

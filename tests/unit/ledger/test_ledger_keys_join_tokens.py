@@ -13,16 +13,10 @@ import pytest
 from grampus.cluster import join_token
 from grampus.cluster.join_token import JoinToken, secret_hash
 from grampus.errors import UsageError
-from grampus.ledger.commands import Refusal
+from grampus.ledger.commands import Command, Refusal
 from grampus.ledger.keys import join_tokens
 from grampus.ledger.keys.commands import encode_command
-from grampus.ledger.keys.join_token_commands import (
-    CreateToken,
-    RevokeToken,
-    RevokeWorker,
-    TokenCommand,
-    UseToken,
-)
+from grampus.ledger.keys.join_token_commands import CreateToken, RevokeToken, RevokeWorker, UseToken
 from grampus.ledger.ledger import Ledger
 from grampus.server.api_backend.join_tokens import JoinTokenAdmin
 
@@ -80,7 +74,7 @@ class Book:
         self.ledger = Ledger(None)
         self.db = self.ledger.database
 
-    def ask(self, command: TokenCommand) -> Any:
+    def ask(self, command: Command) -> Any:
         index = self.ledger.applied_index + 1
         answers, events = self.ledger.apply(index, 1, [encode_command(command)])
         assert events == []

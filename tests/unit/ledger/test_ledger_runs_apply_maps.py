@@ -9,7 +9,16 @@ from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Shell, Task, Wait, Workflow
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs import commands as c
-from grampus.ledger.runs.flow_commands import CollectMap, Decision, MarkBatches
+from grampus.ledger.runs.flow_commands import (
+    AddItems,
+    CancelTask,
+    CollectMap,
+    DecideTasks,
+    DecideWaits,
+    Decision,
+    ExpireLooks,
+    MarkBatches,
+)
 from grampus.ledger.runs.queries.work.looks import look_times
 from grampus.ledger.runs.queries.work.waits import wait_times
 from grampus.ledger.versions import newest
@@ -35,8 +44,8 @@ class Lists(World):
         ((*key,),) = self.rows("SELECT run, idx, opened FROM work")
         epoch = self.scheduler.epoch
         pieces = ((len(items), json.dumps(items).encode()),)
-        self.propose(c.AddItems(self.now, epoch, *key, 0, pieces))
-        self.propose(c.DecideTasks(self.now, epoch, (Decision(*key, "go", total=len(items)),)))
+        self.propose(AddItems(self.now, epoch, *key, 0, pieces))
+        self.propose(DecideTasks(self.now, epoch, (Decision(*key, "go", total=len(items)),)))
         self.turn()
 
     def rows(self, sql):
@@ -81,7 +90,7 @@ def test_an_optional_list_of_waits_that_gives_up_skips_what_needs_it():
     world.end(1, 75)
     world.now += HOUR
     over = look_times(world.queries(), world.now, 10).over
-    assert world.propose(c.ExpireLooks(world.now, world.scheduler.epoch, over)) == [[True, False]]
+    assert world.propose(ExpireLooks(world.now, world.scheduler.epoch, over)) == [[True, False]]
     assert world.states("element") == ["TIMED_OUT", "SKIPPED"]
     assert world.states("task_run") == ["SKIPPED", "SKIPPED"]
     assert world.rows("SELECT state FROM run") == [("SUCCEEDED",)]
@@ -90,7 +99,7 @@ def test_an_optional_list_of_waits_that_gives_up_skips_what_needs_it():
 def test_an_element_of_a_cancelled_task_does_not_look_again():
     world = polling()
     world.end(0, 75)
-    world.propose(c.CancelTask(world.now, "r", "each", "ann"))
+    world.propose(CancelTask(world.now, "r", "each", "ann"))
     world.end(1, 75)
     assert world.states("element") == ["CANCELLED", "CANCELLED"]
     assert not world.rows("SELECT * FROM look")
@@ -103,7 +112,7 @@ def test_each_element_waits_until_its_own_time():
     def decide():
         due = wait_times(world.queries(), world.now, 10).due
         decisions = tuple(look(wait, world.now) for wait in due)
-        world.propose(c.DecideWaits(world.now, world.scheduler.epoch, decisions))
+        world.propose(DecideWaits(world.now, world.scheduler.epoch, decisions))
 
     decide()
     assert world.states("element") == ["SUCCEEDED", "WAITING"]

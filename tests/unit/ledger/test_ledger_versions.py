@@ -11,12 +11,11 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from msgspec import Struct
 
 from grampus.errors import FolderError, Outdated, VersionMismatch
 from grampus.ledger import commands, versions
 from grampus.ledger.apply_versions import NEW_COMMANDS
-from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.commands import Command, RaiseVersion
 from grampus.ledger.dispatch.table import HANDLERS
 from grampus.ledger.keys import handlers as cluster_handlers
 from grampus.ledger.keys.commands import Delete, Put, encode_command
@@ -34,7 +33,7 @@ OLDEST = versions.OLDEST_APPLIED
 PLAIN_PUT = cluster_handlers.HANDLERS[Put]
 
 
-class Mark(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="mark"):
+class Mark(Command, frozen=True, tag="mark"):
     key: bytes
 
 

@@ -11,7 +11,6 @@ import asyncio
 import contextlib
 from collections.abc import Sequence
 
-import msgspec
 from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
@@ -28,7 +27,7 @@ from grampus.errors import Forbidden, GrampusError
 from grampus.http_client.author import NO_RUN, RUN_HEADER
 from grampus.ledger.access.acting import ACTING, Propose
 from grampus.ledger.actor import NO_STAMP, STALE_RIGHTS, As
-from grampus.ledger.commands import Refusal
+from grampus.ledger.commands import Refusal, encode_command
 from grampus.ledger.datasets.queries import read_trial
 
 #: How often a request is decided again because the rights of its caller keep changing.
@@ -37,7 +36,6 @@ MAX_ROUNDS = 3
 TARGET = "grampus.target"
 _CHANGED = "your rights changed during this request, so nothing was done: send it again"
 _MAY_BE_TASKS = (CallerKind.TASK, CallerKind.NODE)
-_ENCODER = msgspec.msgpack.Encoder()
 
 
 class OnBehalf:
@@ -233,7 +231,7 @@ def as_caller(
         who = f"task:{caller.workflow}" if caller.workflow else "task"
     stamp = caller.stamp if is_person else NO_STAMP
     run = tried or (caller.run if is_task or caller.user else "")
-    return _ENCODER.encode(
+    return encode_command(
         As(at, who, caller.user, caller.token, stamp, run, operation, target, command)
     )
 

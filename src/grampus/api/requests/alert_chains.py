@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from contextvars import ContextVar
 
-import msgspec
 from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Receive, Scope, Send
 
@@ -19,7 +18,7 @@ from grampus.http_client.author import NO_RUN, RUN_HEADER
 from grampus.ledger.actor import As
 from grampus.ledger.alerts.chains import find_requesting_chain
 from grampus.ledger.alerts.commands import AfterAlert
-from grampus.ledger.proposer import AnyCommand
+from grampus.ledger.commands import Command, encode_command
 from grampus.ledger.runs.commands import COMMAND_LIMIT
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.topics.commands import DeliverEvent
@@ -61,16 +60,16 @@ def _read_sender() -> str | None:
 def with_chains(propose: ProposeCommands, reads: RunReaders, clock: Clock) -> ProposeCommands:
     """Returns a function like `propose` that passes on the chain of the request's sender."""
 
-    async def propose_with_chain(*commands: AnyCommand) -> list[object]:
+    async def propose_with_chain(*commands: Command) -> list[object]:
         sender, at = _read_sender(), clock.now()
         # A named sender's chain is found by its key. Any other has to be searched.
         query = reads.query if sender is None else reads.query_on_loop
         chain = None if sender == "" else await query(find_requesting_chain, sender, at)
         if chain is None or not chain.names:
             return await propose(*commands)
-        wrapped: list[AnyCommand] = []
+        wrapped: list[Command] = []
         for command in commands:
-            data = msgspec.msgpack.encode(command)
+            data = encode_command(command)
             fits = len(data) <= _MAX_WRAPPED or isinstance(command, DeliverEvent)
             is_row = isinstance(command, As)
             wrapped.append(AfterAlert(at, *chain, data) if fits and not is_row else command)

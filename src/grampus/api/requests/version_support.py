@@ -10,7 +10,7 @@ from msgspec import Struct
 from grampus.api.backend import Backend
 from grampus.api.problems import unwrap_answer
 from grampus.errors import GrampusError, VersionMismatch
-from grampus.ledger.proposer import AnyCommand
+from grampus.ledger.commands import Command
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -23,7 +23,7 @@ class _ClusterStatus(Struct):
 
 async def propose_newer(
     backend: Backend,
-    command: AnyCommand,
+    command: Command,
     what: Callable[[int], str],
 ) -> object:
     """Proposes a command and returns its answer.

@@ -43,7 +43,6 @@ from grampus.ledger.alerts.commands import (
     RUN_CHANNEL,
     AddAlertRule,
     AddLabeledAlertRule,
-    AlertCommand,
     MuteAlerts,
     RemoveAlertRule,
     SendTest,
@@ -58,6 +57,7 @@ from grampus.ledger.alerts.queries import (
 from grampus.ledger.alerts.raising import MAX_WAITING
 from grampus.ledger.alerts.titles import describe, plain, title_of
 from grampus.ledger.alerts.views import NotificationView, RuleView
+from grampus.ledger.commands import Command
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.vault.queries import list_items
 
@@ -66,7 +66,7 @@ router = new_router("/api/v1", wait_until_current, tags=["alerts"])
 _CHANGES = responses(*WRITES, "not-found", "conflict")
 
 
-async def _propose(backend: Backend, command: AlertCommand) -> object:
+async def _propose(backend: Backend, command: Command) -> object:
     return unwrap_answer(await backend.propose(command))
 
 

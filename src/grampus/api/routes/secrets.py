@@ -62,7 +62,8 @@ from grampus.errors import (
     Problem,
     Refused,
 )
-from grampus.ledger.vault.commands import DeleteItem, RecordKeyBackup, VaultCommand
+from grampus.ledger.commands import Command
+from grampus.ledger.vault.commands import DeleteItem, RecordKeyBackup
 from grampus.ledger.vault.queries import ItemView, list_items
 
 router = new_router("/api/v1", wait_until_current, tags=["secrets"])
@@ -173,7 +174,7 @@ async def _unwrap(answer: Awaitable[object]) -> Any:
         raise HttpProblem("precondition-failed", str(error)) from error
 
 
-async def _propose(backend: Backend, command: VaultCommand) -> object:
+async def _propose(backend: Backend, command: Command) -> object:
     (answer,) = await backend.propose(command)
     return answer
 

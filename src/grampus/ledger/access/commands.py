@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
-
 from grampus.domain.access.people import ApiToken
 from grampus.domain.access.roles import Grant, Role
-from grampus.ledger.actor import As
+from grampus.ledger.commands import Command
 
 
-class _Command(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class _Command(Command, frozen=True):
     at: int
 
 
@@ -75,16 +73,3 @@ class RenewNodeToken(_Command, frozen=True, tag="renew-node-token"):
 class ForgetAccess(_Command, frozen=True, tag="forget-access"):
     """Deletes tokens that ended long ago, and old rows of the audit log. Answer: True if more are
     left to delete."""
-
-
-AccessCommand = (
-    AddPerson
-    | As
-    | CreateApiToken
-    | DisablePerson
-    | ForgetAccess
-    | GrantRole
-    | RenewNodeToken
-    | RevokeApiToken
-    | RevokeRole
-)

@@ -9,7 +9,6 @@ The answer for a stored login is the list of its user and its expiry.
 from __future__ import annotations
 
 import msgspec
-from msgspec import Struct
 from msgspec.structs import replace
 
 from grampus.domain.access.people import (
@@ -24,7 +23,7 @@ from grampus.ledger.access import audit, rows
 from grampus.ledger.access.commands import AddPerson
 from grampus.ledger.access.people import add_person, raise_stamp
 from grampus.ledger.access.tokens import end_token, refuse_held, store_token
-from grampus.ledger.commands import Refusal
+from grampus.ledger.commands import Command, Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -34,7 +33,7 @@ ENDED, NO_ROLE, NO_NAME = "ended", "no-role", "no-name"
 Stored = list[str | int]
 
 
-class _Command(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class _Command(Command, frozen=True):
     at: int
 
 
@@ -81,9 +80,6 @@ class LogInByProvider(_Command, frozen=True, tag="log-in-by-provider"):
     groups: tuple[str, ...]
     login: ApiToken
     invitation: str = ""
-
-
-LoginCommand = LogIn | LogInByProvider | SetPassword | UseCode
 
 
 def log_in(tx: RunTransaction, command: LogIn) -> Stored | Refusal:

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
-
 from grampus.domain.airflow.requests import Declare, HandOver
 from grampus.domain.airflow.run_names import RunName
+from grampus.ledger.commands import Command
 from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.windows.commands import WithWindows
 
 
-class DeclareEnding(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="declare-ending"
-):
+class DeclareEnding(Command, frozen=True, tag="declare-ending"):
     """Records what the report of a live attempt will mean, beyond success or failure."""
 
     at: int
@@ -23,9 +20,7 @@ class DeclareEnding(
     ending: Declare
 
 
-class HandOverTry(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="hand-over-try"
-):
+class HandOverTry(Command, frozen=True, tag="hand-over-try"):
     """Records how a try continues after its live attempt."""
 
     at: int
@@ -38,9 +33,7 @@ class HandOverTry(
     sealed: bytes = b""
 
 
-class StartDagRun(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="start-dag-run"
-):
+class StartDagRun(Command, frozen=True, tag="start-dag-run"):
     """Applies `command` and returns its answer, unless the DAG has a run with this name."""
 
     at: int
@@ -56,9 +49,7 @@ class StartDagRun(
         return inner
 
 
-class TakeOverSchedule(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="take-over-schedule"
-):
+class TakeOverSchedule(Command, frozen=True, tag="take-over-schedule"):
     """Resumes the schedule of a DAG after Airflow's last run. Answer: "active", or "known" if
     nothing has changed."""
 
@@ -71,6 +62,3 @@ class TakeOverSchedule(
     next_tick: int | None
     #: A user has named the run. Otherwise only a schedule that was never resumed is changed.
     is_given: bool
-
-
-AirflowCommand = DeclareEnding | HandOverTry | StartDagRun | TakeOverSchedule

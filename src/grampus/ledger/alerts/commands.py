@@ -7,6 +7,7 @@ from typing import Literal
 from msgspec import Struct
 
 from grampus.domain.workflow import AlertKind
+from grampus.ledger.commands import Command
 
 #: Kinds of alerts that a rule can name. `worker` belongs to no workflow.
 RuleEvent = AlertKind | Literal["worker"]
@@ -38,9 +39,7 @@ class Part(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     error: str = ""
 
 
-class AddAlertRule(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="add-alert-rule"
-):
+class AddAlertRule(Command, frozen=True, tag="add-alert-rule"):
     """Adds a rule: alerts of these kinds go to `channel`. Answer: its id, or that of the same rule
     if there is one."""
 
@@ -51,9 +50,7 @@ class AddAlertRule(
     by: str
 
 
-class AddLabeledAlertRule(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="add-labeled-alert-rule"
-):
+class AddLabeledAlertRule(Command, frozen=True, tag="add-labeled-alert-rule"):
     """Works like the `AddAlertRule` in it, for workflows that have all of these tags and owners."""
 
     rule: AddAlertRule
@@ -61,9 +58,7 @@ class AddLabeledAlertRule(
     owners: tuple[str, ...]
 
 
-class RemoveAlertRule(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="remove-alert-rule"
-):
+class RemoveAlertRule(Command, frozen=True, tag="remove-alert-rule"):
     """Removes a rule. Alerts that were raised already are sent. Answer: "removed"."""
 
     at: int
@@ -71,9 +66,7 @@ class RemoveAlertRule(
     by: str
 
 
-class MuteAlerts(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="mute-alerts"
-):
+class MuteAlerts(Command, frozen=True, tag="mute-alerts"):
     """Raises no alerts about workflows in `scope` until the time `until`. If that is not after
     `at`, the workflows are no longer muted. Answer: `until`."""
 
@@ -83,9 +76,7 @@ class MuteAlerts(
     by: str
 
 
-class OpenNotification(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="open-notification"
-):
+class OpenNotification(Command, frozen=True, tag="open-notification"):
     """Makes one notification of all waiting alerts of a channel, and begins its first try. Answer:
     the id of the notification."""
 
@@ -94,7 +85,7 @@ class OpenNotification(
     channel: str
 
 
-class SendTest(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="send-test"):
+class SendTest(Command, frozen=True, tag="send-test"):
     """Makes a notification without alerts, which the leader tries to send once. Answer: its id."""
 
     at: int
@@ -102,7 +93,7 @@ class SendTest(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     by: str
 
 
-class BeginTry(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="begin-try"):
+class BeginTry(Command, frozen=True, tag="begin-try"):
     """Begins the try after `last`. The leader sends nothing before this is committed. Answer: the
     number of the try."""
 
@@ -113,7 +104,7 @@ class BeginTry(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     last: int
 
 
-class EndTry(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="end-try"):
+class EndTry(Command, frozen=True, tag="end-try"):
     """Records how a try ended. The command names no epoch: the sender of the newest try may always
     report, even if another server leads by then. Answer: the state of the notification."""
 
@@ -129,18 +120,14 @@ class EndTry(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, t
     may_have_arrived: bool
 
 
-class EndPartialTry(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="end-partial-try"
-):
+class EndPartialTry(Command, frozen=True, tag="end-partial-try"):
     """Works like the `EndTry` in it, and records the parts of the message from all tries."""
 
     end: EndTry
     parts: tuple[Part, ...]
 
 
-class AfterAlert(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="after-alert"
-):
+class AfterAlert(Command, frozen=True, tag="after-alert"):
     """Applies a command that a run has requested to which alerts have led, and passes its chain on
     to all that the command starts (`chains`). Answer: that of the command."""
 
@@ -151,9 +138,7 @@ class AfterAlert(
     command: bytes
 
 
-class ReportWorker(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="report-worker"
-):
+class ReportWorker(Command, frozen=True, tag="report-worker"):
     """Raises an alert about a worker that has been unreachable for a long time, which the leader
     has measured. Answer: "reported"."""
 
@@ -164,9 +149,7 @@ class ReportWorker(
     registered: int
 
 
-class ReportBrokenGpus(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="report-broken-gpus"
-):
+class ReportBrokenGpus(Command, frozen=True, tag="report-broken-gpus"):
     """Raises an alert about GPUs that a worker has reported to the leader. Answer: "reported"."""
 
     at: int
@@ -176,9 +159,7 @@ class ReportBrokenGpus(
     problems: tuple[tuple[int, str], ...]
 
 
-class ReportWorkerTrouble(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="report-worker-trouble"
-):
+class ReportWorkerTrouble(Command, frozen=True, tag="report-worker-trouble"):
     """Raises an alert about a worker that says it can't run tasks. Answer: "reported"."""
 
     at: int
@@ -187,29 +168,9 @@ class ReportWorkerTrouble(
     trouble: str
 
 
-class DropAlerts(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="drop-alerts"
-):
+class DropAlerts(Command, frozen=True, tag="drop-alerts"):
     """Deletes the waiting alerts and the notifications that have not ended. Used after a restore,
     because they belong to the cluster from whose backup this one was made. Answer: "dropped"."""
 
     at: int
     by: str
-
-
-AlertCommand = (
-    AddAlertRule
-    | AddLabeledAlertRule
-    | RemoveAlertRule
-    | MuteAlerts
-    | OpenNotification
-    | SendTest
-    | BeginTry
-    | EndTry
-    | EndPartialTry
-    | AfterAlert
-    | ReportWorker
-    | ReportBrokenGpus
-    | ReportWorkerTrouble
-    | DropAlerts
-)

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 
-class AnswerTask(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="answer-task"
-):
+class AnswerTask(Command, frozen=True, tag="answer-task"):
     """Approves or declines. Compare-and-set on `question`, so only the first answer counts. The
     proposer has checked who may answer. Answer: the state of the task afterwards."""
 

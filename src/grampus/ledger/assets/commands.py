@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
-
+from grampus.ledger.commands import Command
 from grampus.ledger.runs.events import Event
 
 
-class OfferAssetEvents(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="offer-asset-events"
-):
+class OfferAssetEvents(Command, frozen=True, tag="offer-asset-events"):
     """Stores the events that a live attempt publishes if it succeeds."""
 
     at: int
@@ -20,9 +17,7 @@ class OfferAssetEvents(
     events: bytes
 
 
-class PostAssetEvent(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="post-asset-event"
-):
+class PostAssetEvent(Command, frozen=True, tag="post-asset-event"):
     """Publishes an event that comes from no task. Answer: its id."""
 
     at: int
@@ -35,6 +30,3 @@ class PostAssetEvent(
 
 class AssetUpdated(Event, frozen=True, tag="asset.updated", kw_only=True):
     """Its revision is the id of the asset's event. It is published, but not stored."""
-
-
-AssetCommand = OfferAssetEvents | PostAssetEvent

@@ -4,16 +4,13 @@ from __future__ import annotations
 
 from typing import Literal
 
-from msgspec import Struct
-
 from grampus.ledger.backfills.selection import Selected
+from grampus.ledger.commands import Command
 
 Action = Literal["pause", "resume", "cancel", "retry"]
 
 
-class StartBackfill(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="start-backfill"
-):
+class StartBackfill(Command, frozen=True, tag="start-backfill"):
     """Starts a backfill. Answer: its id, and False if an equal one exists already.
 
     Refused while an unfinished backfill of the same schedule has ticks in the same time range."""
@@ -50,9 +47,7 @@ class StartRepair(StartBackfill, frozen=True, tag="start-repair"):
     dependents: bool = False
 
 
-class SteerBackfill(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="steer-backfill"
-):
+class SteerBackfill(Command, frozen=True, tag="steer-backfill"):
     """Pauses, resumes or cancels a backfill, or runs the ticks again that did not succeed. Only
     `cancel` ends runs. Answer: the new state."""
 
@@ -62,9 +57,7 @@ class SteerBackfill(
     by: str
 
 
-class FireBackfill(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="fire-backfill"
-):
+class FireBackfill(Command, frozen=True, tag="fire-backfill"):
     """Creates the run of the next tick, and skips the ticks before it that need no run.
 
     Compare-and-set: refused unless `position` is the next tick of the backfill. Answer: "run",
@@ -85,6 +78,3 @@ class FireBackfill(
     #: All params as a JSON object, or None and the reason why they cannot be computed.
     params: bytes | None
     reason: str
-
-
-BackfillCommand = StartBackfill | StartReverseBackfill | StartRepair | SteerBackfill | FireBackfill

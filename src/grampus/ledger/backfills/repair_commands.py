@@ -7,6 +7,7 @@ from msgspec import Struct
 from grampus.domain.schedules.outdated import Date
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.domain.schedules.window import Window
+from grampus.ledger.commands import Command
 
 NO_END = 2**62
 
@@ -41,9 +42,7 @@ class Scope(Struct, frozen=True, forbid_unknown_fields=True):
         return self.names(date[0]) and self.first <= date[1] <= self.last
 
 
-class BeginRepair(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="begin-repair"
-):
+class BeginRepair(Command, frozen=True, tag="begin-repair"):
     """Answer: its ID, and False if an equal one is running. That one then tries its failed dates
     again."""
 
@@ -62,9 +61,7 @@ class BeginRepair(
     cause: str = ""
 
 
-class FireRepair(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="fire-repair"
-):
+class FireRepair(Command, frozen=True, tag="fire-repair"):
     """Creates a run for a date. Refused if the date has had another one since the leader looked.
     Answer: "run", or "failed" without `params`."""
 
@@ -95,7 +92,7 @@ class LeftDate(Struct, frozen=True, array_like=True, forbid_unknown_fields=True)
     reason: str
 
 
-class EndRepair(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="end-repair"):
+class EndRepair(Command, frozen=True, tag="end-repair"):
     """Says that a repair has nothing more to start."""
 
     at: int
@@ -105,6 +102,3 @@ class EndRepair(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     left: tuple[LeftDate, ...]
     #: How many more there are.
     unlisted: int = 0
-
-
-RepairCommand = BeginRepair | FireRepair | EndRepair

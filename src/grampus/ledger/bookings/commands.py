@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from grampus.domain.training.outcome import Cause, KeptFiles, Summary, Usage
+from grampus.ledger.commands import Command
 from grampus.ledger.runs.commands import ReportAttempt
 
 
@@ -19,9 +20,7 @@ class Placed(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     folder: str = ""
 
 
-class StartBooked(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="start-booked"
-):
+class StartBooked(Command, frozen=True, tag="start-booked"):
     """Starts the next attempt of a booked task: all members of a gang, or none.
 
     It makes the checks of StartAttempts. It also refuses a part of a gang, two members on one
@@ -42,7 +41,7 @@ class StartBooked(
         return [(self.index, self.attempt)]
 
 
-class Preempt(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="preempt"):
+class Preempt(Command, frozen=True, tag="preempt"):
     """Asks a live attempt of a preemptible task to end after its notice; for a member, its whole
     gang. Answer: False if it has ended or is ending already."""
 
@@ -61,6 +60,3 @@ class ReportAttempt2(ReportAttempt, frozen=True, tag="report-2"):
     usage: Usage | None = None
     summary: Summary | None = None
     files: KeptFiles | None = None
-
-
-BookingCommand = StartBooked | Preempt | ReportAttempt2

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from msgspec import Meta, Struct
+from msgspec import Meta
+
+from grampus.ledger.commands import Command
 
 #: Maximum number of objects in one command.
 MAX_NAMES = 200
@@ -16,7 +18,7 @@ DETOUR_MS = 24 * 3_600_000
 Names = Annotated[tuple[str, ...], Meta(max_length=MAX_NAMES)]
 
 
-class _Command(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class _Command(Command, frozen=True):
     at: int
 
 
@@ -90,16 +92,3 @@ class ReportDetour(_Command, frozen=True, tag="report-detour"):
 
     worker: str
     problem: str
-
-
-BucketCommand = (
-    SetBucket
-    | UnsetBucket
-    | RecordObject
-    | RetireObjects
-    | ReleaseObject
-    | ForgetObjects
-    | ReportBucket
-    | RecordUpload
-    | ReportDetour
-)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import msgspec
-from msgspec import Struct
 
 from grampus.domain.flow.calls import Changes
+from grampus.ledger.commands import Command
 
 
-class AddCalls(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="add-calls"):
+class AddCalls(Command, frozen=True, tag="add-calls"):
     """Adds to the history of a dynamic run, and ends the timers that are due."""
 
     at: int
@@ -18,9 +18,7 @@ class AddCalls(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     changes: Changes
 
 
-class ParkDriver(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="park-driver"
-):
+class ParkDriver(Command, frozen=True, tag="park-driver"):
     """Offers the place of a waiting driver."""
 
     at: int
@@ -34,7 +32,7 @@ class ParkDriver(
     has_waited_long: bool
 
 
-class EndTimers(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="end-timers"):
+class EndTimers(Command, frozen=True, tag="end-timers"):
     """Ends the due timers of some suspended runs."""
 
     at: int

@@ -12,13 +12,12 @@ from msgspec import Struct, msgpack
 
 from grampus.domain.datasets.partitions import PartitionChange
 from grampus.domain.datasets.versions import Change, Content
+from grampus.ledger.commands import Command
 
 MAX_PIECE_CHANGES, MAX_PIECE_BYTES = 500, 128 * 1024
 
 
-class OfferChange(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="offer-change"
-):
+class OfferChange(Command, frozen=True, tag="offer-change"):
     """Records what an attempt has made of a dataset. It precedes the report of its success, which
     alone adds the version."""
 
@@ -28,9 +27,7 @@ class OfferChange(
     change: Change
 
 
-class PutDataset(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="put-dataset"
-):
+class PutDataset(Command, frozen=True, tag="put-dataset"):
     """Adds a version, unless the latest one has this content. Refused while a task writes the
     dataset. Answer: the number of the version, and whether it is new."""
 
@@ -43,9 +40,7 @@ class PutDataset(
     sender: str = ""
 
 
-class RestoreDataset(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="restore-dataset"
-):
+class RestoreDataset(Command, frozen=True, tag="restore-dataset"):
     """Like `PutDataset`, with the content of an earlier version."""
 
     at: int
@@ -56,9 +51,7 @@ class RestoreDataset(
     sender: str = ""
 
 
-class DeleteDataset(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-dataset"
-):
+class DeleteDataset(Command, frozen=True, tag="delete-dataset"):
     """Deletes all versions. Refused while a run uses the dataset, and for a trial. Answer: the
     number of deleted versions."""
 
@@ -67,9 +60,7 @@ class DeleteDataset(
     sender: str = ""
 
 
-class RecordDatasetRead(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-dataset-read"
-):
+class RecordDatasetRead(Command, frozen=True, tag="record-dataset-read"):
     """Notes that a task of `run` has read a version through the API. The version then stays for as
     long as the run is unfinished. `trial` is that of the version."""
 
@@ -80,9 +71,7 @@ class RecordDatasetRead(
     version: int
 
 
-class ExpireVersions(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="expire-versions"
-):
+class ExpireVersions(Command, frozen=True, tag="expire-versions"):
     """Deletes some expired versions of a dataset. The leader repeats it."""
 
     at: int
@@ -90,9 +79,7 @@ class ExpireVersions(
     trial: str
 
 
-class StoreRecords(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="store-records"
-):
+class StoreRecords(Command, frozen=True, tag="store-records"):
     """Adds a version of a service's records. Answer: False if `base` is no longer the latest."""
 
     at: int
@@ -107,17 +94,13 @@ class StoreRecords(
     has_deleted: bool
 
 
-class ExpireTurns(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="expire-turns"
-):
+class ExpireTurns(Command, frozen=True, tag="expire-turns"):
     """Ends the turns that have held up other runs for too long."""
 
     at: int
 
 
-class ExpireEarly(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="expire-early"
-):
+class ExpireEarly(Command, frozen=True, tag="expire-early"):
     """Deletes the versions of a dataset that are only kept for going back, and the drafts of its
     failed runs, because a server's disk is almost full."""
 
@@ -133,9 +116,7 @@ class Reversal(Struct, frozen=True, array_like=True, forbid_unknown_fields=True)
     to: int
 
 
-class UndoWrites(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="undo-writes"
-):
+class UndoWrites(Command, frozen=True, tag="undo-writes"):
     """Takes back all datasets that `run` has written, or none."""
 
     at: int
@@ -147,9 +128,7 @@ class UndoWrites(
     sender: str = ""
 
 
-class StagePartitions(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="stage-partitions"
-):
+class StagePartitions(Command, frozen=True, tag="stage-partitions"):
     """Adds a piece from `in_pieces` to the changes of a commit, which has to follow within an
     hour."""
 
@@ -160,9 +139,7 @@ class StagePartitions(
     changes: tuple[PartitionChange, ...]
 
 
-class OfferPartitions(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="offer-partitions"
-):
+class OfferPartitions(Command, frozen=True, tag="offer-partitions"):
     """Like `OfferChange`, for the `count` changes that have been staged for an attempt."""
 
     at: int
@@ -174,9 +151,7 @@ class OfferPartitions(
     added: int
 
 
-class PutPartitions(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="put-partitions"
-):
+class PutPartitions(Command, frozen=True, tag="put-partitions"):
     """Like `PutDataset`, for the `count` changes of a stage. Other partitions stay as they are."""
 
     at: int
@@ -194,9 +169,7 @@ class PutPartitions(
     converts: bool = False
 
 
-class DeletePartitions(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-partitions"
-):
+class DeletePartitions(Command, frozen=True, tag="delete-partitions"):
     """Adds a version without the partitions that normal selectors match, like `PutDataset`."""
 
     at: int
@@ -207,9 +180,7 @@ class DeletePartitions(
     sender: str = ""
 
 
-class RestorePartitions(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="restore-partitions"
-):
+class RestorePartitions(Command, frozen=True, tag="restore-partitions"):
     """Like `RestoreDataset`, for the partitions that normal selectors match."""
 
     at: int
@@ -221,9 +192,7 @@ class RestorePartitions(
     sender: str = ""
 
 
-class SweepPartitions(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="sweep-partitions"
-):
+class SweepPartitions(Command, frozen=True, tag="sweep-partitions"):
     """Releases some of the partitions that no version needs. The leader repeats it."""
 
     at: int
@@ -241,23 +210,3 @@ def in_pieces(changes: Iterable[PartitionChange]) -> Iterator[tuple[PartitionCha
         size += length
     if piece:
         yield tuple(piece)
-
-
-DatasetCommand = (
-    OfferChange
-    | PutDataset
-    | RestoreDataset
-    | DeleteDataset
-    | RecordDatasetRead
-    | ExpireVersions
-    | StoreRecords
-    | ExpireTurns
-    | ExpireEarly
-    | UndoWrites
-    | StagePartitions
-    | OfferPartitions
-    | PutPartitions
-    | DeletePartitions
-    | RestorePartitions
-    | SweepPartitions
-)

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 
-class AcceptTicks(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="accept-ticks"
-):
+class AcceptTicks(Command, frozen=True, tag="accept-ticks"):
     """Marks the dates from `first` to `last` as done elsewhere."""
 
     at: int

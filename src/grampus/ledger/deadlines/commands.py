@@ -6,12 +6,10 @@ a workflow or a run is late.
 
 from __future__ import annotations
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 
-class PlanDeadline(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="plan-deadline"
-):
+class PlanDeadline(Command, frozen=True, tag="plan-deadline"):
     """Sets the next moment by which a workflow has to be done, without deciding about an earlier
     one. Compare-and-set on `last`. Answer: "planned"."""
 
@@ -24,9 +22,7 @@ class PlanDeadline(
     moment: int | None
 
 
-class PassDeadline(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="pass-deadline"
-):
+class PassDeadline(Command, frozen=True, tag="pass-deadline"):
     """Decides whether a workflow was done by `moment`, which has passed, and sets the next one.
     Compare-and-set on `moment`. Answer: "done", "late", or "open" if nothing was expected."""
 
@@ -43,9 +39,7 @@ class PassDeadline(
     offset: int
 
 
-class PassRunDeadline(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="pass-run-deadline"
-):
+class PassRunDeadline(Command, frozen=True, tag="pass-run-deadline"):
     """Reports that a run exceeds its maximum duration. Compare-and-set on `due`. Answer: "late"."""
 
     at: int
@@ -54,6 +48,3 @@ class PassRunDeadline(
     due: int
     #: As in PassDeadline.
     offset: int
-
-
-DeadlineCommand = PlanDeadline | PassDeadline | PassRunDeadline

@@ -9,6 +9,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.ledger.backfills.commands import StartRepair
+from grampus.ledger.commands import Command
 from grampus.ledger.runs.commands import RetryRun
 from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.windows.commands import WithWindows
@@ -28,9 +29,7 @@ class DependentTick(Struct, frozen=True, array_like=True, forbid_unknown_fields=
     is_started: bool = False
 
 
-class WithDependents(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="with-dependents"
-):
+class WithDependents(Command, frozen=True, tag="with-dependents"):
     """Applies `command` and starts a backfill for each dependent schedule, or does neither.
     Answer: that of `command`."""
 
@@ -39,9 +38,7 @@ class WithDependents(
     backfills: tuple[tuple[StartRepair, tuple[DependentTick, ...]], ...]
 
 
-class RepairOutdated(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="repair-outdated"
-):
+class RepairOutdated(Command, frozen=True, tag="repair-outdated"):
     """Starts all these backfills or none. The first one is the cause of the
     others. Answer: as for its `StartRepair`."""
 

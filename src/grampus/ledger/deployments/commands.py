@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from typing import Literal
 
-import msgspec
 from msgspec import UNSET, Struct, UnsetType
+from msgspec.structs import asdict, astuple, replace
 
 from grampus.domain.definition.file_dates import FileChanges
 from grampus.domain.definition.origin import Checkout
 from grampus.ledger.alerts.commands import AddAlertRule, AddLabeledAlertRule
+from grampus.ledger.commands import Command, needed_version, without_unused_fields
 from grampus.ledger.pools.commands import SetPool
 from grampus.ledger.publishing.commands import Member, StagePart, split_into_parts
 from grampus.ledger.runs.commands import ApplyWorkflow, ApplyWorkflow2
@@ -56,7 +57,7 @@ class Deployment(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     skipped: tuple[str, ...] | UnsetType = UNSET
 
 
-class Deploy(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="deploy"):
+class Deploy(Command, frozen=True, tag="deploy"):
     """Applies an encoded `Deployment`: all of it, or nothing. The fields are those of `PublishAll`.
 
     Answer: an `Outcome`, as builtin values."""
@@ -66,6 +67,7 @@ class Deploy(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, t
     staged: int
     data: bytes
     dry_run: bool
+    needs: int = 0
 
 
 class Published(Struct, frozen=True):
@@ -96,9 +98,7 @@ class Outcome(Struct, frozen=True):
     refusals: list[str]
 
 
-class ApplyFromProject(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="apply-from-project"
-):
+class ApplyFromProject(Command, frozen=True, tag="apply-from-project"):
     """Publishes a definition from a file of a project, without deploying the rest. It can be in
     the list of a `PublishAll`. Answers like `member`."""
 
@@ -109,9 +109,7 @@ class ApplyFromProject(
     member: Member
 
 
-class RecordOrigin(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-origin"
-):
+class RecordOrigin(Command, frozen=True, tag="record-origin"):
     """Stores the origin of a version that was applied by hand, unless it has one. Answer:
     "recorded"."""
 
@@ -122,9 +120,7 @@ class RecordOrigin(
     checkout: Checkout
 
 
-class RollBackWorkflow(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="roll-back-workflow"
-):
+class RollBackWorkflow(Command, frozen=True, tag="roll-back-workflow"):
     """Applies the definition of an earlier version, and copies its origin. Answer: the version,
     and True if it was created."""
 
@@ -134,9 +130,7 @@ class RollBackWorkflow(
     member: ApplyWorkflow | ApplyWorkflow2
 
 
-class RecordFileChanges(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-file-changes"
-):
+class RecordFileChanges(Command, frozen=True, tag="record-file-changes"):
     """Says how two bundles differ, for the dates of the next versions. Answer: "recorded"."""
 
     at: int
@@ -145,12 +139,11 @@ class RecordFileChanges(
     changes: FileChanges
 
 
-DeploymentCommand = ApplyFromProject | Deploy | RecordFileChanges | RecordOrigin | RollBackWorkflow
-
-
 def deploy_commands(
     at: int, id: str, deployment: Deployment, *, dry_run: bool = False
 ) -> list[StagePart | Deploy]:
     """Returns the commands that apply `deployment`, in order."""
-    staged, last = split_into_parts(at, id, msgspec.msgpack.encode(deployment))
-    return [*staged, Deploy(at, id, len(staged), last, dry_run)]
+    fields = {name: without_unused_fields(value) for name, value in asdict(deployment).items()}
+    staged, last = split_into_parts(at, id, replace(deployment, **fields))
+    needs = needed_version(astuple(deployment))
+    return [*staged, Deploy(at, id, len(staged), last, dry_run, needs)]

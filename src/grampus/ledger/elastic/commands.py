@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 
-class SetLeaving(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="set-leaving"
-):
+class SetLeaving(Command, frozen=True, tag="set-leaving"):
     """Starts or ends a drain that the worker has asked for. It never ends an admin's drain.
     Answer: True if the state changed."""
 
@@ -16,9 +14,7 @@ class SetLeaving(
     leaving: bool
 
 
-class ForgetWorker(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="forget-worker"
-):
+class ForgetWorker(Command, frozen=True, tag="forget-worker"):
     """Forgets an ephemeral worker that has vanished, and its key. Answer: "forgotten"."""
 
     at: int
@@ -27,24 +23,17 @@ class ForgetWorker(
     registered: int
 
 
-class DeleteSessions(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-sessions"
-):
+class DeleteSessions(Command, frozen=True, tag="delete-sessions"):
     """Deletes those of the sessions that are forgotten and have no attempts. Answer: "deleted"."""
 
     at: int
     sessions: tuple[int, ...]
 
 
-class SetWorkerSize(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="set-worker-size"
-):
+class SetWorkerSize(Command, frozen=True, tag="set-worker-size"):
     """Records what a new worker of the group will offer. Answer: "set"."""
 
     at: int
     group: str
     #: A `WorkerSize` as JSON.
     size: bytes
-
-
-ElasticCommand = SetLeaving | ForgetWorker | DeleteSessions | SetWorkerSize

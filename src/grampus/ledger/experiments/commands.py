@@ -6,6 +6,7 @@ from enum import IntEnum
 
 from msgspec import Struct
 
+from grampus.ledger.commands import Command
 from grampus.ledger.models.commands import ModelCommand
 
 #: The worker session of an attempt, and its number there.
@@ -33,7 +34,7 @@ class Change(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     data: bytes
 
 
-class _Command(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class _Command(Command, frozen=True):
     at: int
 
 
@@ -75,8 +76,3 @@ class KeepCurves(_Command, frozen=True, tag="keep-curves"):
 
 class DropCurves(_Command, frozen=True, tag="drop-curves"):
     attempts: tuple[AttemptKey, ...]
-
-
-ExperimentCommand = (
-    ChangeExperiments | FoldExperiments | PutArtifact | DeleteArtifacts | KeepCurves | DropCurves
-)

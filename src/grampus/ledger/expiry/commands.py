@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 
-class ReportExpiry(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="report-expiry"
-):
+class ReportExpiry(Command, frozen=True, tag="report-expiry"):
     """Raises a `worker` alert in each channel that hasn't had one with this key. So all servers can
     report the same thing, and a rule that is added later still gets it."""
 
@@ -16,30 +14,21 @@ class ReportExpiry(
     text: str
 
 
-class RecordSnapshot(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-snapshot"
-):
+class RecordSnapshot(Command, frozen=True, tag="record-snapshot"):
     """Records that a snapshot was completed at this time."""
 
     at: int
 
 
-class SetSnapshotAge(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="set-snapshot-age"
-):
+class SetSnapshotAge(Command, frozen=True, tag="set-snapshot-age"):
     """Sets how old the newest snapshot may get, in ms. 0 removes the rule."""
 
     at: int
     max_age: int
 
 
-class PublishAuthority(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="publish-authority"
-):
+class PublishAuthority(Command, frozen=True, tag="publish-authority"):
     """Stores a renewed certificate of the authority (PEM), which every server then adopts."""
 
     at: int
     certificate: bytes
-
-
-ExpiryCommand = ReportExpiry | RecordSnapshot | SetSnapshotAge | PublishAuthority

@@ -3,12 +3,10 @@ apply."""
 
 from __future__ import annotations
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 
-class FireFollower(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="fire-follower"
-):
+class FireFollower(Command, frozen=True, tag="fire-follower"):
     """Creates the run for a succeeded tick of other workflows, or records why there is none, and
     stores up to which revision the schedule has processed successes.
 

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
-
 from grampus.domain.health.tracker import Key, Notice, Record
+from grampus.ledger.commands import Command
 
 
-class RecordConditions(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-conditions"
-):
+class RecordConditions(Command, frozen=True, tag="record-conditions"):
     """Changes the list, and raises the alerts of the incidents that this opens or resolves. So
     repeating it raises none. Answer: "recorded"."""
 

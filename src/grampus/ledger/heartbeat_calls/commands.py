@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 
-class ReportHeartbeat(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="report-heartbeat"
-):
+class ReportHeartbeat(Command, frozen=True, tag="report-heartbeat"):
     """Records that the heartbeat to a connection fails, or, with an empty `error`, that it works
     again. Answer: "told"."""
 

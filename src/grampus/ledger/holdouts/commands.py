@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
-
+from grampus.ledger.commands import Command
 from grampus.ledger.runs.commands import SubmitTrial
 
 
@@ -13,9 +12,7 @@ class SubmitHoldoutRun(SubmitTrial, frozen=True, tag="submit-holdout-run"):
     model: str
 
 
-class RecordScore(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-score"
-):
+class RecordScore(Command, frozen=True, tag="record-score"):
     """Gives a version its score, or the reason why it has none. Answer: "done"."""
 
     at: int

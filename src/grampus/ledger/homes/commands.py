@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 
-class PlaceHome(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="place-home"):
+class PlaceHome(Command, frozen=True, tag="place-home"):
     """Starts an empty home on a disk, for a run that waits for it. Answer: "placed".
 
     Compare-and-set: refused unless `number` is the next one."""

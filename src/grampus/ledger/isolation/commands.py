@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
-
 from grampus.domain.access.isolation import Mode
+from grampus.ledger.commands import Command
 
 
-class SetIsolation(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="set-isolation"
-):
+class SetIsolation(Command, frozen=True, tag="set-isolation"):
     """Applies to the runs that begin from now on. Unless it turns isolation off, it also gives
     trusted versions to the team of their name. Answer: the mode."""
 

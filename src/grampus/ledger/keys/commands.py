@@ -2,9 +2,9 @@
 because `apply` reads no clock and no random numbers.
 
 Commands are stored in the log and applied as the bytes that were proposed; unknown fields and
-unknown tags are errors. New fields are added at the end, with a default, and are used only from a
-new apply version on. `at` is the wall time of the proposer in milliseconds. The functions of
-`limits` check a request before it becomes a command.
+unknown tags are errors. A new field belongs to a new apply version (`ledger.commands.Command`).
+`at` is the wall time of the proposer in milliseconds. The functions of `limits` check a request
+before it becomes a command.
 
 "Answer" is what `apply` returns for a command that is not refused.
 """
@@ -17,8 +17,9 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.scalars.integers import Count
+from grampus.ledger.commands import Command as Command
 from grampus.ledger.commands import Refusal
-from grampus.ledger.keys.join_token_commands import TokenCommand
+from grampus.ledger.commands import encode_command as encode_command
 from grampus.ledger.keys.values import KeyValue
 
 
@@ -35,7 +36,7 @@ class Origin(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     acked: Count = 0
 
 
-class Put(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="kv-put"):
+class Put(Command, frozen=True, tag="kv-put"):
     """Creates or replaces a key. Answer: `Written`."""
 
     at: int
@@ -46,7 +47,7 @@ class Put(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=
     ephemeral: bool = False
 
 
-class Delete(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="kv-delete"):
+class Delete(Command, frozen=True, tag="kv-delete"):
     """Deletes the key `start`, or all keys from `start` to before `end`. Answer: `Deleted`.
 
     Refused for more than MAX_KEYS_PER_COMMAND keys: delete them in several steps."""
@@ -98,7 +99,7 @@ class GetOp(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, ta
 Op = PutOp | DeleteOp | GetOp
 
 
-class Txn(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="kv-txn"):
+class Txn(Command, frozen=True, tag="kv-txn"):
     """Executes `then` if all comparisons are true, otherwise `orelse`. All changes have one
     revision. Answer: `TxnDone`."""
 
@@ -109,9 +110,7 @@ class Txn(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=
     origin: Origin | None = None
 
 
-class BeginSession(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="kv-begin"
-):
+class BeginSession(Command, frozen=True, tag="kv-begin"):
     """Starts a session. Answer: its id. A repeated command with the same `instance` gets the same
     session."""
 
@@ -121,9 +120,7 @@ class BeginSession(
     ttl: int
 
 
-class BeginWithKey(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="kv-begin-put"
-):
+class BeginWithKey(Command, frozen=True, tag="kv-begin-put"):
     """Starts a session and puts an ephemeral key, or does neither. Answer: the session's id. A
     repeated command gets the same session, and puts nothing."""
 
@@ -132,7 +129,7 @@ class BeginWithKey(
     value: bytes
 
 
-class EndSession(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="kv-end"):
+class EndSession(Command, frozen=True, tag="kv-end"):
     """Ends a session, and deletes its keys. Answer: "ended"."""
 
     at: int
@@ -140,7 +137,7 @@ class EndSession(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
     reason: str
 
 
-class Compact(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="kv-compact"):
+class Compact(Command, frozen=True, tag="kv-compact"):
     """Deletes history from before `before` (wall ms), the oldest first and a limited number of
     rows. Answer: True if more may be left."""
 
@@ -150,7 +147,6 @@ class Compact(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, 
 
 #: What clients do to keys and sessions.
 Change = Put | Delete | Txn | BeginSession | BeginWithKey | EndSession
-Command = Change | Compact | TokenCommand
 
 # Answers.
 
@@ -190,10 +186,6 @@ Answer = Written | Deleted | TxnDone | Refusal
 _ENCODER = msgspec.msgpack.Encoder()
 _ANSWERS = msgspec.msgpack.Decoder(Answer)
 _CHANGES = msgspec.msgpack.Decoder(Change)
-
-
-def encode_command(command: Command) -> bytes:
-    return _ENCODER.encode(command)
 
 
 def encode_answer(answer: Answer) -> bytes:

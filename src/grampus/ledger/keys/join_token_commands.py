@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 
-class CreateToken(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="token-create"
-):
+class CreateToken(Command, frozen=True, tag="token-create"):
     """Creates a token with which one node can join. Answer: "created", even if the token exists
     already."""
 
@@ -21,9 +19,7 @@ class CreateToken(
     expires: int
 
 
-class CreateGroupToken(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="token-create-group"
-):
+class CreateGroupToken(Command, frozen=True, tag="token-create-group"):
     """Creates a token for a worker that can only be in `group`. Answers like CreateToken."""
 
     at: int
@@ -31,9 +27,7 @@ class CreateGroupToken(
     group: str
 
 
-class CreateReusableToken(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="token-create-reusable"
-):
+class CreateReusableToken(Command, frozen=True, tag="token-create-reusable"):
     """Creates a token for any number of workers. Answers like CreateToken."""
 
     at: int
@@ -42,7 +36,7 @@ class CreateReusableToken(
     group: str
 
 
-class UseToken(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="token-use"):
+class UseToken(Command, frozen=True, tag="token-use"):
     """Admits a node. Answer: "admitted"; also for a repetition with the same node and key until the
     token expires."""
 
@@ -55,39 +49,22 @@ class UseToken(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     key: str
 
 
-class AdmitEphemeral(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="token-use-ephemeral"
-):
+class AdmitEphemeral(Command, frozen=True, tag="token-use-ephemeral"):
     """Admits a worker that is forgotten once it is gone. Answer: the token's group, or ""."""
 
     at: int
     use: UseToken
 
 
-class RevokeToken(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="token-revoke"
-):
+class RevokeToken(Command, frozen=True, tag="token-revoke"):
     """Deletes a token. A node that has joined with it stays. Answer: "revoked"."""
 
     at: int
     id: str
 
 
-class RevokeWorker(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="worker-revoke"
-):
+class RevokeWorker(Command, frozen=True, tag="worker-revoke"):
     """Deletes the key of a worker, which is no longer admitted. Answer: "revoked"."""
 
     at: int
     name: str
-
-
-TokenCommand = (
-    CreateToken
-    | CreateGroupToken
-    | CreateReusableToken
-    | UseToken
-    | AdmitEphemeral
-    | RevokeToken
-    | RevokeWorker
-)

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
-
 from grampus.domain.lineage import SourceRun
+from grampus.ledger.commands import Command
 
 
-class RecordLineage(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-lineage"
-):
+class RecordLineage(Command, frozen=True, tag="record-lineage"):
     """Stores the runs of a version, unless that has been done. They are traced outside `apply`,
     because finding an awaited tick depends on the time zone database."""
 
@@ -19,9 +16,7 @@ class RecordLineage(
     runs: tuple[SourceRun, ...]
 
 
-class RecordRead(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-read"
-):
+class RecordRead(Command, frozen=True, tag="record-read"):
     """Notes that a task of `run` has read from a task of the run `source`. If `source` is a
     version such as `delay@3`, `task` is empty. For other data, see `inputs.py`."""
 
@@ -31,9 +26,7 @@ class RecordRead(
     task: str
 
 
-class MeasureVersion(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="measure-version"
-):
+class MeasureVersion(Command, frozen=True, tag="measure-version"):
     """Adds the metrics that a version doesn't have yet, as far as it has room."""
 
     at: int
@@ -41,6 +34,3 @@ class MeasureVersion(
     version: int
     metrics: dict[str, float]
     by: str
-
-
-LineageCommand = RecordLineage | RecordRead | MeasureVersion

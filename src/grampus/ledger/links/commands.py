@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from grampus.ledger.commands import Command
+
 
 class FoundLink(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """The task `index` of a run has used the ticks of `used` from `first` to `last`."""
@@ -26,7 +28,7 @@ class EarlierLink(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tr
     is_known: bool = True
 
 
-class LinkWait(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="link-wait"):
+class LinkWait(Command, frozen=True, tag="link-wait"):
     """Records what a wait has used, or is still waiting for. It precedes its `DecideWaits`, and
     does nothing once the wait has ended."""
 
@@ -39,7 +41,7 @@ class LinkWait(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     is_over: bool = True
 
 
-class CloseLink(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="close-link"):
+class CloseLink(Command, frozen=True, tag="close-link"):
     """Sets the period that a run of a schedule with `per` has used. `apply` can't compute it,
     because it knows no time zones."""
 
@@ -55,7 +57,7 @@ class CloseLinks(CloseLink, frozen=True, tag="close-links"):
     others: dict[str, tuple[int, int]]
 
 
-class FillLinks(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="fill-links"):
+class FillLinks(Command, frozen=True, tag="fill-links"):
     """Records the links of the runs from before this version whose `seq` is at least `reached` and
     less than `below`. Compare-and-set on `below`. With a `reached` of 0, that work is done."""
 
@@ -65,9 +67,7 @@ class FillLinks(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     links: tuple[EarlierLink, ...]
 
 
-class AcceptDates(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="accept-dates"
-):
+class AcceptDates(Command, frozen=True, tag="accept-dates"):
     """Marks outdated ticks as current, without running them."""
 
     at: int
@@ -78,6 +78,3 @@ class AcceptDates(
     revision: int
     #: Ticks, each with a name that it has used and that is still outdated itself.
     overruled: tuple[tuple[int, str], ...]
-
-
-LinkCommand = LinkWait | CloseLink | CloseLinks | FillLinks | AcceptDates

@@ -8,17 +8,14 @@ any state.
 
 from __future__ import annotations
 
-from msgspec import Struct
-
 from grampus.domain.model import ModelOrigin
+from grampus.ledger.commands import Command
 
 #: Size of a binary hash in `AddModelVersion.blobs`.
 HASH_BYTES = 32
 
 
-class AddModelVersion(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="add-model-version"
-):
+class AddModelVersion(Command, frozen=True, tag="add-model-version"):
     """Adds a version, unless the model has one with the same manifest. Then that version gets the
     metrics, which replace earlier ones with the same names. All blobs must be stored before.
 
@@ -50,9 +47,7 @@ class AddVersionWithHoldout(AddModelVersion, frozen=True, tag="add-version-with-
     """Also makes the version wait for its score, unless it has one."""
 
 
-class SetModelAlias(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="set-model-alias"
-):
+class SetModelAlias(Command, frozen=True, tag="set-model-alias"):
     """Makes an alias name a version. Accepted even if it names that version already. Answer: the
     version that it named before, or 0."""
 
@@ -64,9 +59,7 @@ class SetModelAlias(
     by: str
 
 
-class RollBackModelAlias(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="roll-back-model-alias"
-):
+class RollBackModelAlias(Command, frozen=True, tag="roll-back-model-alias"):
     """Moves an alias back, and the services that follow it, without steps.
     Answer: the version that it named before, and the one that it names now."""
 
@@ -79,9 +72,7 @@ class RollBackModelAlias(
     by: str
 
 
-class DeleteModelAlias(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-model-alias"
-):
+class DeleteModelAlias(Command, frozen=True, tag="delete-model-alias"):
     """Deletes an alias. Answer: the version that it named."""
 
     at: int
@@ -91,9 +82,7 @@ class DeleteModelAlias(
     by: str
 
 
-class DeleteModelVersion(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-model-version"
-):
+class DeleteModelVersion(Command, frozen=True, tag="delete-model-version"):
     """Deletes a version that nothing uses. Its number is not used again. Answer: "deleted"."""
 
     at: int
@@ -102,9 +91,7 @@ class DeleteModelVersion(
     by: str
 
 
-class DeleteModel(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-model"
-):
+class DeleteModel(Command, frozen=True, tag="delete-model"):
     """Deletes a model with its aliases and versions, if no run and no service uses one of them.
     Deletes the oldest versions first, and a limited number. Answer: how many versions are left."""
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from grampus.domain.note_sync import Action
+from grampus.ledger.commands import Command
 
 #: Values of `SaveNote.seen`: the save has no condition; the note must exist; it must not exist.
 ANY, EXISTS, MISSING = -1, -2, 0
@@ -15,7 +16,7 @@ ANY, EXISTS, MISSING = -1, -2, 0
 FIRST_PIECE, LAST_PIECE = 1, -1
 
 
-class SaveNote(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="save-note"):
+class SaveNote(Command, frozen=True, tag="save-note"):
     """Makes stored bytes the newest version of a note. Creates the note, and missing folders above
     it.
 
@@ -35,9 +36,7 @@ class SaveNote(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     by: str
 
 
-class MakeFolder(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="make-folder"
-):
+class MakeFolder(Command, frozen=True, tag="make-folder"):
     """Creates a folder, and missing folders above it. Answer: "created", or "exists"."""
 
     at: int
@@ -45,7 +44,7 @@ class MakeFolder(
     by: str
 
 
-class MoveNote(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="move-note"):
+class MoveNote(Command, frozen=True, tag="move-note"):
     """Moves a note, or a folder with its content, to another path, where nothing may exist. Its
     versions and tags stay valid. Answer: the number of moved notes and folders."""
 
@@ -55,9 +54,7 @@ class MoveNote(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     by: str
 
 
-class DeleteNote(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-note"
-):
+class DeleteNote(Command, frozen=True, tag="delete-note"):
     """Deletes a note or a folder. Its versions are kept for some time, so that it can be restored.
     Answer: the number of deleted notes and folders."""
 
@@ -70,9 +67,7 @@ class DeleteNote(
     by: str
 
 
-class RestoreNote(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="restore-note"
-):
+class RestoreNote(Command, frozen=True, tag="restore-note"):
     """Makes an earlier version of a note the newest one, even if the note is deleted. Answers like
     SaveNote."""
 
@@ -84,9 +79,7 @@ class RestoreNote(
     by: str
 
 
-class ForgetNotes(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="forget-notes"
-):
+class ForgetNotes(Command, frozen=True, tag="forget-notes"):
     """Removes notes that were deleted before `before` (wall ms), with all their versions. Removes
     the oldest first, and a limited number. Answer: the number of removed notes."""
 
@@ -105,9 +98,7 @@ class NoteEdit(Struct, frozen=True, array_like=True, forbid_unknown_fields=True)
     executable: bool
 
 
-class ChangeNotes(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="change-notes"
-):
+class ChangeNotes(Command, frozen=True, tag="change-notes"):
     """Applies what programs have changed in a working copy, in order. Each edit is accepted or
     refused by itself. Answer: for each edit its outcome, the revision and version of the note, and
     a reason, as in `domain.note_sync.EditResult`."""
@@ -121,9 +112,7 @@ class ChangeNotes(
     limit: int
 
 
-class FreeNoteSpace(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="free-note-space"
-):
+class FreeNoteSpace(Command, frozen=True, tag="free-note-space"):
     """Removes deleted notes until all notes with their versions have at most `size` bytes: first
     those that only programs have saved, the oldest first. If that cannot be reached, nothing is
     removed. Answer: True if it is reached."""
@@ -134,9 +123,7 @@ class FreeNoteSpace(
     of_people: bool
 
 
-class AddNotePiece(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="add-note-piece"
-):
+class AddNotePiece(Command, frozen=True, tag="add-note-piece"):
     """Adds a stored blob to the pieces of an upload. The first piece begins the upload anew, and
     the newest one can be repeated. Answer: hash and size of all its pieces, in order."""
 
@@ -146,16 +133,3 @@ class AddNotePiece(
     number: int
     hash: str
     size: int
-
-
-NoteCommand = (
-    SaveNote
-    | MakeFolder
-    | MoveNote
-    | DeleteNote
-    | RestoreNote
-    | ForgetNotes
-    | ChangeNotes
-    | FreeNoteSpace
-    | AddNotePiece
-)

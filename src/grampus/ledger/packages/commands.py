@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
-
 from grampus.domain.definition.pins import Pins
+from grampus.ledger.commands import Command
 
 
-class RecordPins(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-pins"
-):
+class RecordPins(Command, frozen=True, tag="record-pins"):
     """Records a worker's resolution, unless another one was first. See `protocol.PinPackages`."""
 
     at: int
@@ -22,14 +19,9 @@ class RecordPins(
     pins: Pins
 
 
-class RefreshPackages(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="refresh-packages"
-):
+class RefreshPackages(Command, frozen=True, tag="refresh-packages"):
     """Makes later runs resolve their packages again. Answers True if it restarts a service."""
 
     at: int
     workflow: str
     by: str
-
-
-PackageCommand = RecordPins | RefreshPackages

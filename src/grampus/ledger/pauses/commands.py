@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
-
+from grampus.ledger.commands import Command
 from grampus.ledger.runs.apply.rows.pause_rows import Kind
 
 
-class PauseUntil(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="pause-until"
-):
+class PauseUntil(Command, frozen=True, tag="pause-until"):
     """Pauses, or moves the end of a pause. One without an end needs `force`. Answer: "paused"."""
 
     at: int
@@ -20,7 +17,7 @@ class PauseUntil(
     force: bool = False
 
 
-class EndPause(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="end-pause"):
+class EndPause(Command, frozen=True, tag="end-pause"):
     """Resumes, unless the pause has another end than `until` by now. Answer: "active"."""
 
     at: int
@@ -29,9 +26,7 @@ class EndPause(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     until: int
 
 
-class PauseProject(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="pause-project"
-):
+class PauseProject(Command, frozen=True, tag="pause-project"):
     """Pauses or resumes schedules together. Answer: those that have a pause of their own, which
     this never shortens."""
 
@@ -41,6 +36,3 @@ class PauseProject(
     paused: bool
     until: int | None
     by: str
-
-
-PauseCommand = PauseUntil | EndPause | PauseProject

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 
-class SetPool(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="set-pool"):
+class SetPool(Command, frozen=True, tag="set-pool"):
     """Creates a pool, or changes its number of places. Live attempts continue, even if they use
     more places than that. Answer: True if the pool was created."""
 
@@ -16,9 +16,7 @@ class SetPool(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, 
     by: str
 
 
-class DeletePool(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-pool"
-):
+class DeletePool(Command, frozen=True, tag="delete-pool"):
     """Deletes a pool that no workflow and no unfinished run uses. Answer: "deleted"."""
 
     at: int
@@ -26,9 +24,7 @@ class DeletePool(
     by: str
 
 
-class SetPoolRate(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="set-pool-rate"
-):
+class SetPoolRate(Command, frozen=True, tag="set-pool-rate"):
     """Like `SetPool`, and also sets the rate."""
 
     at: int
@@ -37,6 +33,3 @@ class SetPoolRate(
     by: str
     #: A `Rate` as text, or "" for none.
     rate: str
-
-
-PoolCommand = SetPool | DeletePool | SetPoolRate

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Sequence
 
 from grampus.domain.workflow import Workflow
 from grampus.ledger.pools.commands import DeletePool, SetPool, SetPoolRate
@@ -120,9 +120,7 @@ def _batched(workflow: Workflow) -> dict[str, str]:
     return {claim.pool: x.name for x in workflow.tasks if x.batch for claim in x.claims}
 
 
-def _refuse_unknown(
-    tx: RunTransaction, workflow: Workflow, pools: Mapping[str, None]
-) -> Refusal | None:
+def _refuse_unknown(tx: RunTransaction, workflow: Workflow, pools: Sequence[str]) -> Refusal | None:
     sql = "SELECT 1 FROM pool WHERE name = ?"
     missing = [pool for pool in pools if tx.db.one(sql, (pool,)) is None]
     if not missing:

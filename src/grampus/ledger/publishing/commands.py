@@ -10,7 +10,9 @@ from collections.abc import Sequence
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import astuple
 
+from grampus.ledger.commands import Command, needed_version, without_unused_fields
 from grampus.ledger.runs.commands import (
     COMMAND_LIMIT,
     ApplyWorkflow,
@@ -27,7 +29,7 @@ PART_LIMIT = COMMAND_LIMIT - 1024
 Member = ApplyWorkflow | ApplyWorkflow2 | ApplyService
 
 
-class StagePart(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="stage-part"):
+class StagePart(Command, frozen=True, tag="stage-part"):
     """Stores a part of the list of a later `PublishAll`. Answer: "staged"."""
 
     at: int
@@ -37,9 +39,7 @@ class StagePart(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     data: bytes
 
 
-class PublishAll(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="publish-all"
-):
+class PublishAll(Command, frozen=True, tag="publish-all"):
     """Applies all members of a list. If one is refused, none has any effect. Deletes the staged
     parts of the list.
 
@@ -53,11 +53,11 @@ class PublishAll(
     data: bytes
     #: If true, nothing is published even if no member is refused.
     dry_run: bool
+    #: `needed_version` of the members. The check before the proposal cannot decode a part.
+    needs: int = 0
 
 
-class SubmitTrialGroup(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="submit-trial-group"
-):
+class SubmitTrialGroup(Command, frozen=True, tag="submit-trial-group"):
     """Creates a trial together with the workflows that it calls. Answers like SubmitRun."""
 
     at: int
@@ -66,6 +66,7 @@ class SubmitTrialGroup(
     id: str
     staged: int
     data: bytes
+    needs: int = 0
 
 
 class TrialGroup(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
@@ -73,26 +74,25 @@ class TrialGroup(Struct, frozen=True, array_like=True, forbid_unknown_fields=Tru
     callees: tuple[StoreCallee, ...]
 
 
-PublishingCommand = StagePart | PublishAll | SubmitTrialGroup
-
-
-def trial_commands(id: str, group: TrialGroup) -> list[PublishingCommand]:
+def trial_commands(id: str, group: TrialGroup) -> list[Command]:
     """Returns the commands that start a trial with its callees, in order."""
-    trial = group.trial
-    staged, last = split_into_parts(trial.at, id, msgspec.msgpack.encode(group))
-    return [*staged, SubmitTrialGroup(trial.at, trial.workflow, id, len(staged), last)]
+    trial, contents = group.trial, astuple(group)
+    staged, last = split_into_parts(trial.at, id, without_unused_fields(contents))
+    needs = needed_version(contents)
+    return [*staged, SubmitTrialGroup(trial.at, trial.workflow, id, len(staged), last, needs)]
 
 
 def publish_commands(
-    at: int, id: str, members: Sequence[Struct], *, dry_run: bool = False
-) -> list[PublishingCommand]:
+    at: int, id: str, members: Sequence[Command], *, dry_run: bool = False
+) -> list[Command]:
     """Returns the commands that publish `members`, in order. Each is a `Member`, or an
     `ApplyFromProject`."""
-    staged, last = split_into_parts(at, id, msgspec.msgpack.encode(members))
-    return [*staged, PublishAll(at, id, len(staged), last, dry_run)]
+    staged, last = split_into_parts(at, id, without_unused_fields(members))
+    return [*staged, PublishAll(at, id, len(staged), last, dry_run, needed_version(members))]
 
 
-def split_into_parts(at: int, id: str, data: bytes) -> tuple[list[StagePart], bytes]:
-    """Returns the commands that stage `data`, and the rest, which fits into one more command."""
+def split_into_parts(at: int, id: str, contents: object) -> tuple[list[StagePart], bytes]:
+    """Returns the commands that stage `contents`, and the rest, which fits into another one."""
+    data = msgspec.msgpack.encode(contents)
     *first, last = (data[start : start + PART_LIMIT] for start in range(0, len(data), PART_LIMIT))
     return [StagePart(at, id, number, part) for number, part in enumerate(first)], last

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 
-class SetQuota(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="set-quota"):
+class SetQuota(Command, frozen=True, tag="set-quota"):
     """Creates a quota, or changes the limits that are not None. Answer: "set"."""
 
     at: int
@@ -15,13 +15,8 @@ class SetQuota(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     priority: int | None
 
 
-class DeleteQuota(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-quota"
-):
+class DeleteQuota(Command, frozen=True, tag="delete-quota"):
     """Lifts all limits of a team. Answer: "deleted"."""
 
     at: int
     pattern: str
-
-
-QuotaCommand = SetQuota | DeleteQuota

@@ -6,12 +6,10 @@ reservation of either one alone.
 
 from __future__ import annotations
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 
-class ReserveGroups(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="reserve-groups"
-):
+class ReserveGroups(Command, frozen=True, tag="reserve-groups"):
     """Reserves each group of workers for each pattern. It is refused while a worker or an
     unfinished run contradicts that. Answer: "reserved"."""
 
@@ -21,9 +19,7 @@ class ReserveGroups(
     by: str
 
 
-class UnreserveGroups(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="unreserve-groups"
-):
+class UnreserveGroups(Command, frozen=True, tag="unreserve-groups"):
     """Ends the reservations for `patterns`, or without any all of these groups. Answer:
     "unreserved"."""
 
@@ -31,6 +27,3 @@ class UnreserveGroups(
     groups: tuple[str, ...]
     patterns: tuple[str, ...]
     by: str
-
-
-ReservationCommand = ReserveGroups | UnreserveGroups

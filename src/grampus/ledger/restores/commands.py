@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 
-class MarkRestored(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="mark-restored"
-):
+class MarkRestored(Command, frozen=True, tag="mark-restored"):
     """Warns about the unfinished work of a snapshot, and holds it if `hold` is set. `cluster
     restore` applies it before any server has the ledger."""
 
@@ -15,9 +13,7 @@ class MarkRestored(
     hold: bool
 
 
-class DecideHeld(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="decide-held"
-):
+class DecideHeld(Command, frozen=True, tag="decide-held"):
     """Releases or cancels a held run or backfill, or releases a user. Answer: False if it isn't
     held."""
 
@@ -27,17 +23,14 @@ class DecideHeld(
     by: str
 
 
-class EndHold(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="end-hold"):
+class EndHold(Command, frozen=True, tag="end-hold"):
     """Stops holding new runs for old ticks and events. They still get their warning."""
 
     at: int
 
 
-class NotePeers(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="note-peers"):
+class NotePeers(Command, frozen=True, tag="note-peers"):
     """Records the leader's `--peers`, so that a restore can print the steps that fit."""
 
     at: int
     peers: tuple[str, ...]
-
-
-RestoreCommand = MarkRestored | DecideHeld | EndHold | NotePeers

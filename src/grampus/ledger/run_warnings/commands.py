@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
-
 from grampus.domain.cache.entries import CachedResult, CacheUse
 from grampus.domain.process_use import ProcessUse
 from grampus.domain.run_warnings import WarningTexts
 from grampus.domain.training.outcome import Transfers
+from grampus.ledger.commands import Command
 
 
-class AnnotateAttempt(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="annotate-attempt"
-):
+class AnnotateAttempt(Command, frozen=True, tag="annotate-attempt"):
     """Records the warnings and the image of an attempt. It precedes the attempt's report in the
     same proposal, so a run never ends without its warnings."""
 
@@ -29,9 +26,7 @@ class AnnotateAttempt(
     cold_reason: str = ""
 
 
-class RecordProcess(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-process"
-):
+class RecordProcess(Command, frozen=True, tag="record-process"):
     """Records how an attempt with `reuse: run` used its process. It precedes the report."""
 
     at: int
@@ -45,9 +40,7 @@ def is_process_record(data: bytes) -> bool:
     return data.startswith(b"\xaerecord-process", 1)
 
 
-class RecordTransfers(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-transfers"
-):
+class RecordTransfers(Command, frozen=True, tag="record-transfers"):
     """Records what was fetched and uploaded for an attempt. It precedes the report."""
 
     at: int
@@ -56,7 +49,7 @@ class RecordTransfers(
     transfers: Transfers
 
 
-class WarnRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="warn-run"):
+class WarnRun(Command, frozen=True, tag="warn-run"):
     """Records the warnings of templates that the leader has rendered. Repeating it adds nothing."""
 
     at: int

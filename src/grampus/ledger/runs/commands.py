@@ -2,9 +2,8 @@
 ids, because `apply` reads no clock and no random numbers.
 
 Commands are stored in the log and applied as the bytes that were proposed; unknown fields and
-unknown tags are errors. A released command never changes: an additional field requires a new
-command, which belongs to a new apply version. `at` is the wall time of the proposer in
-milliseconds.
+unknown tags are errors. A new field belongs to a new apply version (`ledger.commands.Command`).
+`at` is the wall time of the proposer in milliseconds.
 
 "Answer" is what `apply` returns for a command that is not refused.
 """
@@ -13,29 +12,11 @@ from __future__ import annotations
 
 import zlib
 
-import msgspec
-from msgspec import Struct
-
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.workflow import CONTENT_LIMIT
+from grampus.ledger.commands import Command as Command
 from grampus.ledger.commands import Refusal as Refusal
-from grampus.ledger.runs.flow_commands import (
-    AddItems,
-    AddSelectors,
-    CancelTask,
-    CollectMap,
-    DecideTasks,
-    DecideWaits,
-    EndCleanup,
-    ExpireLooks,
-    ExpireSubRun,
-    FillMap,
-    MarkBatches,
-    PassToSubRuns,
-    SetTask,
-    SubmitPart,
-    TrimRun,
-)
+from grampus.ledger.commands import encode_command as encode_command
 
 #: Maximum size of an encoded command in bytes.
 COMMAND_LIMIT = 256 * 1024
@@ -43,7 +24,7 @@ COMMAND_LIMIT = 256 * 1024
 MAX_LOST_ATTEMPTS = 500
 
 
-class ApplyWorkflow(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="apply"):
+class ApplyWorkflow(Command, frozen=True, tag="apply"):
     """Makes the definition the newest version of the workflow, unless the newest version is equal
     to it.
 
@@ -55,9 +36,7 @@ class ApplyWorkflow(Struct, frozen=True, array_like=True, forbid_unknown_fields=
     packed: bytes
 
 
-class ApplyWorkflow2(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="apply-2"
-):
+class ApplyWorkflow2(Command, frozen=True, tag="apply-2"):
     """Publishes a definition like ApplyWorkflow. The command is refused while the ledger is below
     the apply version `needs`, before the definition is decoded."""
 
@@ -68,7 +47,7 @@ class ApplyWorkflow2(
     packed: bytes
 
 
-class PauseWorkflow(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="pause"):
+class PauseWorkflow(Command, frozen=True, tag="pause"):
     """Pauses or resumes a workflow. New runs of a paused workflow stay QUEUED; they start when it
     is resumed."""
 
@@ -77,16 +56,14 @@ class PauseWorkflow(Struct, frozen=True, array_like=True, forbid_unknown_fields=
     paused: bool
 
 
-class DeleteWorkflow(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-workflow"
-):
+class DeleteWorkflow(Command, frozen=True, tag="delete-workflow"):
     """Deletes a workflow. Refused while it has runs that are not finished. Finished runs stay."""
 
     at: int
     name: str
 
 
-class SubmitRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="submit"):
+class SubmitRun(Command, frozen=True, tag="submit"):
     """Creates a run. Answer: "created", or "exists" when the same request created that run
     before."""
 
@@ -103,9 +80,7 @@ class SubmitRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     tick: int
 
 
-class SubmitTrial(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="submit-trial"
-):
+class SubmitTrial(Command, frozen=True, tag="submit-trial"):
     """Creates a run of a definition that is not published. Answers like SubmitRun."""
 
     at: int
@@ -133,7 +108,7 @@ class StoreCallee(SubmitTrial, frozen=True, tag="store-callee"):
     only occurs within `SubmitTrialGroup`. Answer: "stored"."""
 
 
-class StartAttempts(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="start"):
+class StartAttempts(Command, frozen=True, tag="start"):
     """Starts one attempt for each (task index, attempt number) of one run, or none of them.
 
     Answer: the numbers `n` of the attempts in their worker session."""
@@ -145,7 +120,7 @@ class StartAttempts(Struct, frozen=True, array_like=True, forbid_unknown_fields=
     tasks: list[tuple[int, int]]
 
 
-class ReportAttempt(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="report"):
+class ReportAttempt(Command, frozen=True, tag="report"):
     """Records the state of an attempt as its worker reported it. Answer: "done" or "stale"."""
 
     at: int
@@ -164,7 +139,7 @@ class ReportAttempt(Struct, frozen=True, array_like=True, forbid_unknown_fields=
     took: int | None = None
 
 
-class CancelRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="cancel"):
+class CancelRun(Command, frozen=True, tag="cancel"):
     """Cancels a run. Answer: the state of the run afterwards."""
 
     at: int
@@ -172,14 +147,14 @@ class CancelRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     by: str
 
 
-class DeleteRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-run"):
+class DeleteRun(Command, frozen=True, tag="delete-run"):
     """Deletes a finished run. Refused for other runs."""
 
     at: int
     run: str
 
 
-class Retain(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="retain"):
+class Retain(Command, frozen=True, tag="retain"):
     """Deletes runs that ended before `before`, the oldest first, at most `limit` of them. Answer:
     their ids.
 
@@ -193,9 +168,7 @@ class Retain(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, t
     below: int | None = None
 
 
-class OpenWorkerSession(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="open-session"
-):
+class OpenWorkerSession(Command, frozen=True, tag="open-session"):
     """Registers a worker and its warden. Answer: the id of the worker session.
 
     The same instance gets its existing session. Another instance of the same name is refused while
@@ -231,9 +204,7 @@ class OpenWorkerSession2(OpenWorkerSession, frozen=True, tag="open-session-2"):
     processors: int = 0
 
 
-class MarkWorkerSilent(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="silence-session"
-):
+class MarkWorkerSilent(Command, frozen=True, tag="silence-session"):
     """Marks a worker as unreachable: its attempts are UNREACHABLE until it registers again.
 
     Compare-and-set: refused when the worker has registered since `registered`."""
@@ -244,9 +215,7 @@ class MarkWorkerSilent(
     registered: int
 
 
-class LoseAttempts(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="lose-attempts"
-):
+class LoseAttempts(Command, frozen=True, tag="lose-attempts"):
     """Declares attempts LOST whose leases have expired, so that their warden has ended them.
 
     The leader measures the time, because `apply` reads no clock. Compare-and-set: refused when the
@@ -262,9 +231,7 @@ class LoseAttempts(
     reason: str
 
 
-class GrantLeases(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="grant-leases"
-):
+class GrantLeases(Command, frozen=True, tag="grant-leases"):
     """Extends the leases of live attempts. Answer: how many were extended."""
 
     at: int
@@ -273,9 +240,7 @@ class GrantLeases(
     leases: tuple[tuple[int, int, int], ...]
 
 
-class DrainWorker(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="drain-worker"
-):
+class DrainWorker(Command, frozen=True, tag="drain-worker"):
     """Starts or stops draining a worker. A draining worker gets no new attempts, also in its later
     sessions. Answer: True if the state changed."""
 
@@ -285,9 +250,7 @@ class DrainWorker(
     by: str
 
 
-class EndWorkerSession(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="end-session"
-):
+class EndWorkerSession(Command, frozen=True, tag="end-session"):
     """Ends a worker session. Its unfinished attempts are LOST."""
 
     at: int
@@ -295,9 +258,7 @@ class EndWorkerSession(
     reason: str
 
 
-class BeginLeadership(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="office"
-):
+class BeginLeadership(Command, frozen=True, tag="office"):
     """Begins a leadership. It is the first command of every leader. Answer: the epoch, which is the
     index of this command.
 
@@ -309,7 +270,7 @@ class BeginLeadership(
     term: int
 
 
-class PauseRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="pause-run"):
+class PauseRun(Command, frozen=True, tag="pause-run"):
     """Pauses a RUNNING run: no further attempt starts, live attempts continue. Answer: the state of
     the run afterwards."""
 
@@ -318,7 +279,7 @@ class PauseRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     by: str
 
 
-class ResumeRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="resume-run"):
+class ResumeRun(Command, frozen=True, tag="resume-run"):
     """Resumes a PAUSED run. Answer: the state of the run afterwards."""
 
     at: int
@@ -326,7 +287,7 @@ class ResumeRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     by: str
 
 
-class RetryRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="retry-run"):
+class RetryRun(Command, frozen=True, tag="retry-run"):
     """Starts a new round of a FAILED run; with `task`, also of a SUCCEEDED run.
 
     The round contains every task that did not succeed; with `task`, also that task and all tasks
@@ -341,7 +302,7 @@ class RetryRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     by: str
 
 
-class ExpireRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="expire-run"):
+class ExpireRun(Command, frozen=True, tag="expire-run"):
     """Ends a run whose own timeout is reached. The run is cancelled, and its final state is
     FAILED."""
 
@@ -350,9 +311,7 @@ class ExpireRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     run: str
 
 
-class DeclareLost(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="declare-lost"
-):
+class DeclareLost(Command, frozen=True, tag="declare-lost"):
     """Declares a live attempt LOST, because a person has checked that none of its processes is
     left.
 
@@ -367,9 +326,7 @@ class DeclareLost(
     attempt: int
 
 
-class PlanSchedule(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="plan-schedule"
-):
+class PlanSchedule(Command, frozen=True, tag="plan-schedule"):
     """Sets the first tick of the current version of a schedule. Refused when that version is
     planned already.
 
@@ -387,7 +344,7 @@ class PlanSchedule(
 ON_TIME_MS = 60_000
 
 
-class FireTick(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="fire-tick"):
+class FireTick(Command, frozen=True, tag="fire-tick"):
     """Turns the planned tick into a run, or records why there is no run.
 
     Compare-and-set: refused unless the version and the next tick of the schedule are those of the
@@ -408,7 +365,7 @@ class FireTick(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     reason: str
 
 
-class SkipTicks(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="skip-ticks"):
+class SkipTicks(Command, frozen=True, tag="skip-ticks"):
     """Records the planned ticks from `first` to `last` as skipped, in one row. Compare-and-set on
     `first`."""
 
@@ -424,9 +381,7 @@ class SkipTicks(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     reason: str
 
 
-class PauseSchedule(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="pause-schedule"
-):
+class PauseSchedule(Command, frozen=True, tag="pause-schedule"):
     """Pauses or resumes a schedule. Ticks of a paused schedule are recorded as skipped. Answer:
     "paused" or "active"."""
 
@@ -434,54 +389,6 @@ class PauseSchedule(
     workflow: str
     paused: bool
     by: str
-
-
-Command = (
-    ApplyWorkflow
-    | ApplyWorkflow2
-    | PauseWorkflow
-    | DeleteWorkflow
-    | SubmitRun
-    | SubmitTrial
-    | SubmitTrialPart
-    | SubmitPart
-    | StartAttempts
-    | ReportAttempt
-    | CancelRun
-    | EndCleanup
-    | CancelTask
-    | SetTask
-    | DecideTasks
-    | AddItems
-    | AddSelectors
-    | FillMap
-    | CollectMap
-    | MarkBatches
-    | DecideWaits
-    | TrimRun
-    | ExpireLooks
-    | PassToSubRuns
-    | ExpireSubRun
-    | DeleteRun
-    | Retain
-    | OpenWorkerSession
-    | OpenWorkerSession2
-    | EndWorkerSession
-    | BeginLeadership
-    | PauseRun
-    | ResumeRun
-    | RetryRun
-    | ExpireRun
-    | DeclareLost
-    | PlanSchedule
-    | FireTick
-    | SkipTicks
-    | PauseSchedule
-    | MarkWorkerSilent
-    | LoseAttempts
-    | GrantLeases
-    | DrainWorker
-)
 
 
 def pack_definition(content: bytes) -> bytes:
@@ -498,13 +405,6 @@ def unpack_definition(packed: bytes) -> bytes:
     if len(content) > CONTENT_LIMIT or not reader.eof:
         raise ValueError(f"a definition has at most {CONTENT_LIMIT} bytes")
     return content
-
-
-_ENCODER = msgspec.msgpack.Encoder()
-
-
-def encode_command(command: Command) -> bytes:
-    return _ENCODER.encode(command)
 
 
 def is_attempt_command(data: bytes) -> bool:

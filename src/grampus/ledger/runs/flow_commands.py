@@ -8,11 +8,10 @@ from typing import Literal
 from msgspec import Struct
 
 from grampus.domain.run import TaskState, Value
+from grampus.ledger.commands import Command
 
 
-class SubmitPart(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="submit-part"
-):
+class SubmitPart(Command, frozen=True, tag="submit-part"):
     """Creates a run that begins with `task`. The tasks before it have the outcomes and outputs that
     they have in the run `source`. Answers like SubmitRun."""
 
@@ -30,9 +29,7 @@ class SubmitPart(
     task: str
 
 
-class EndCleanup(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="end-cleanup"
-):
+class EndCleanup(Command, frozen=True, tag="end-cleanup"):
     """Cancels a run including its cleanup tasks, even if it is being cancelled already. Answer: the
     state of the run afterwards."""
 
@@ -50,9 +47,7 @@ class NewRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     params: bytes
 
 
-class CancelTask(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="cancel-task"
-):
+class CancelTask(Command, frozen=True, tag="cancel-task"):
     """Cancels one task. Answer: its state afterwards, which is RUNNING until its worker has ended
     the live attempt."""
 
@@ -62,7 +57,7 @@ class CancelTask(
     by: str
 
 
-class SetTask(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="set-task"):
+class SetTask(Command, frozen=True, tag="set-task"):
     """Sets the outcome of a task instead of running it. The task must not have started, or its run
     must be finished. Answer: the state of the task afterwards.
 
@@ -101,9 +96,7 @@ class Decision(Struct, frozen=True, array_like=True, forbid_unknown_fields=True)
 MAX_DECISIONS = 100
 
 
-class DecideTasks(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="decide-tasks"
-):
+class DecideTasks(Command, frozen=True, tag="decide-tasks"):
     """Records decisions of the leader. Compare-and-set on `Decision.opened`: only the first
     decision counts. Answer: True for each decision that counted."""
 
@@ -112,9 +105,7 @@ class DecideTasks(
     decisions: tuple[Decision, ...]
 
 
-class PassToSubRuns(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="pass-to-sub-runs"
-):
+class PassToSubRuns(Command, frozen=True, tag="pass-to-sub-runs"):
     """Cancels, pauses or resumes the next sub-runs of a run, a limited number, so that their states
     follow the state of the run. Answer: True if there may be more."""
 
@@ -123,9 +114,7 @@ class PassToSubRuns(
     run: str
 
 
-class ExpireSubRun(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="expire-sub-run"
-):
+class ExpireSubRun(Command, frozen=True, tag="expire-sub-run"):
     """Cancels the sub-run of a task whose timeout is reached. The task becomes TIMED_OUT when the
     sub-run has ended. Answer: True if there was a sub-run to cancel."""
 
@@ -136,7 +125,7 @@ class ExpireSubRun(
     index: int
 
 
-class AddItems(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="add-items"):
+class AddItems(Command, frozen=True, tag="add-items"):
     """Stores a part of the list of a task with `map`, before DecideTasks. Answer: False if another
     command has already decided about the task."""
 
@@ -152,9 +141,7 @@ class AddItems(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     pieces: tuple[tuple[int, bytes], ...]
 
 
-class AddSelectors(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="add-selectors"
-):
+class AddSelectors(Command, frozen=True, tag="add-selectors"):
     """Stores the partitions of a task or call, before DecideTasks. Answers like AddItems."""
 
     at: int
@@ -166,7 +153,7 @@ class AddSelectors(
     rows: tuple[tuple[int, bytes], ...]
 
 
-class FillMap(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="fill-map"):
+class FillMap(Command, frozen=True, tag="fill-map"):
     """Starts further elements of a task with `map`. Answer: False if another command has done
     that."""
 
@@ -177,9 +164,7 @@ class FillMap(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, 
     opened: int
 
 
-class CollectMap(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="collect-map"
-):
+class CollectMap(Command, frozen=True, tag="collect-map"):
     """Ends a task with `map` whose elements have all ended. Answer: False if another command has
     done that."""
 
@@ -194,9 +179,7 @@ class CollectMap(
     reason: str = ""
 
 
-class MarkBatches(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="mark-batches"
-):
+class MarkBatches(Command, frozen=True, tag="mark-batches"):
     """Makes the batches with failed elements FAILED, so that a retry repeats them. It precedes
     `CollectMap` in the same proposal, and has the same answer."""
 
@@ -227,9 +210,7 @@ class WaitDecision(Struct, frozen=True, array_like=True, forbid_unknown_fields=T
     due: int | None = None
 
 
-class DecideWaits(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="decide-waits"
-):
+class DecideWaits(Command, frozen=True, tag="decide-waits"):
     """Ends tasks that wait without an attempt. Answer: for each task True, or False if its wait had
     already ended."""
 
@@ -238,9 +219,7 @@ class DecideWaits(
     decisions: tuple[WaitDecision, ...]
 
 
-class ExpireLooks(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="expire-looks"
-):
+class ExpireLooks(Command, frozen=True, tag="expire-looks"):
     """Ends tasks whose condition was not met within their time limit. Answer: for each task True if
     it was ended. A task with a live attempt is not ended."""
 
@@ -250,7 +229,7 @@ class ExpireLooks(
     tasks: tuple[tuple[str, int], ...]
 
 
-class TrimRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="trim-run"):
+class TrimRun(Command, frozen=True, tag="trim-run"):
     """Deletes up to `limit` elements of the lists of a finished run, before the run itself is
     deleted. Deleting all elements at once would delay other commands. Answer: the number of deleted
     elements."""

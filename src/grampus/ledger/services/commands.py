@@ -4,12 +4,10 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 
-class ApplyService(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="apply-service"
-):
+class ApplyService(Command, frozen=True, tag="apply-service"):
     """Makes the definition the next version of the service, and starts an update to it. If the
     content is equal, no replica changes.
 
@@ -33,9 +31,7 @@ class RestoreService(ApplyService, frozen=True, kw_only=True):
     change: str
 
 
-class ScaleService(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="scale-service"
-):
+class ScaleService(Command, frozen=True, tag="scale-service"):
     """Sets the requested number of replicas. Answer: the previous number."""
 
     at: int
@@ -44,9 +40,7 @@ class ScaleService(
     by: str
 
 
-class FollowLoad(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="follow-load"
-):
+class FollowLoad(Command, frozen=True, tag="follow-load"):
     """Sets the number of replicas of a service that follows its load. Answer: that number."""
 
     at: int
@@ -58,9 +52,7 @@ class FollowLoad(
     unused: tuple[tuple[str, int], ...] = ()
 
 
-class RetireReplica(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="retire-replica"
-):
+class RetireReplica(Command, frozen=True, tag="retire-replica"):
     """Ends a replica that has finished its open requests, or has run out of time. Answer: "done",
     or "stale" if it has ended or is needed again."""
 
@@ -71,9 +63,7 @@ class RetireReplica(
     since: int
 
 
-class ReportErrors(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="report-errors"
-):
+class ReportErrors(Command, frozen=True, tag="report-errors"):
     """Records that the callers of a service get errors, or no longer do. Answer: "done"."""
 
     at: int
@@ -84,9 +74,7 @@ class ReportErrors(
     errors: str
 
 
-class RepeatSteps(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="repeat-steps"
-):
+class RepeatSteps(Command, frozen=True, tag="repeat-steps"):
     """Returns a version on probation to its first step, beside its predecessor. Answer: "done"."""
 
     at: int
@@ -95,9 +83,7 @@ class RepeatSteps(
     reason: str
 
 
-class EndProbation(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="end-probation"
-):
+class EndProbation(Command, frozen=True, tag="end-probation"):
     """Accepts a version that has had enough requests, or rolls it back. Answer: "done"."""
 
     at: int
@@ -108,9 +94,7 @@ class EndProbation(
     reason: str
 
 
-class RestartService(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="restart-service"
-):
+class RestartService(Command, frozen=True, tag="restart-service"):
     """Replaces all replicas as an update does, or starts them again if the service was stopped.
     Answer: "restarted"."""
 
@@ -119,9 +103,7 @@ class RestartService(
     by: str
 
 
-class RollBackService(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="roll-back-service"
-):
+class RollBackService(Command, frozen=True, tag="roll-back-service"):
     """Applies the content of an earlier version. During an unfinished update this is the live
     version, otherwise the version before the newest. See `rollback.py`.
     Answers like ApplyService."""
@@ -131,9 +113,7 @@ class RollBackService(
     by: str
 
 
-class StopService(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="stop-service"
-):
+class StopService(Command, frozen=True, tag="stop-service"):
     """Ends all replicas until the service is restarted or applied again. Answer: "stopped"."""
 
     at: int
@@ -141,9 +121,7 @@ class StopService(
     by: str
 
 
-class DeleteService(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-service"
-):
+class DeleteService(Command, frozen=True, tag="delete-service"):
     """Ends all replicas and deletes the service. Answer: "deleted"."""
 
     at: int
@@ -151,9 +129,7 @@ class DeleteService(
     by: str
 
 
-class RenewServiceToken(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="renew-service-token"
-):
+class RenewServiceToken(Command, frozen=True, tag="renew-service-token"):
     """Replaces the token that programs need to use the service. Answer: the number of the new
     token."""
 
@@ -162,9 +138,7 @@ class RenewServiceToken(
     by: str
 
 
-class ControlUpdate(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="control-update"
-):
+class ControlUpdate(Command, frozen=True, tag="control-update"):
     """Continues, pauses, resumes or ends an update in steps. Answer: the number of its step, or 0
     if it was rejected."""
 
@@ -185,9 +159,7 @@ class ControlUpdate(
     by: str
 
 
-class MarkEmbeddings(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="mark-embeddings"
-):
+class MarkEmbeddings(Command, frozen=True, tag="mark-embeddings"):
     """Records whether a service's model computes embeddings, which only its manifest can tell.
     Answer: "done", or "stale" if another version is live."""
 
@@ -197,9 +169,7 @@ class MarkEmbeddings(
     embeds: bool
 
 
-class RecordFindings(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-findings"
-):
+class RecordFindings(Command, frozen=True, tag="record-findings"):
     """Adds what the leader has found out about a revision to its history, and its model's score to
     that version's metrics. Answer: "done", or "stale" if the service has moved on."""
 
@@ -214,16 +184,14 @@ class RecordFindings(
     score: str = ""
 
 
-class SpreadReplicas(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="spread-replicas"
-):
+class SpreadReplicas(Command, frozen=True, tag="spread-replicas"):
     """Replaces a replica of each service that has several replicas on one worker, while another
     worker is available again and has none. Answer: the number of these services."""
 
     at: int
 
 
-class ReportHealth(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="health"):
+class ReportHealth(Command, frozen=True, tag="health"):
     """Records whether the attempt `n` of a worker session answers. Answer: "done" or "stale"."""
 
     at: int
@@ -236,24 +204,3 @@ class ReportHealth(Struct, frozen=True, array_like=True, forbid_unknown_fields=T
     #: As in `protocol.Health`.
     relay: str
     reason: str
-
-
-ServiceCommand = (
-    ApplyService
-    | ScaleService
-    | RestartService
-    | RollBackService
-    | StopService
-    | DeleteService
-    | RenewServiceToken
-    | ControlUpdate
-    | MarkEmbeddings
-    | RecordFindings
-    | SpreadReplicas
-    | FollowLoad
-    | RetireReplica
-    | ReportErrors
-    | EndProbation
-    | RepeatSteps
-    | ReportHealth
-)

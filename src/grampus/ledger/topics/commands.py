@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import Literal
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 #: How a webhook proves that it may publish: by a token, or by a signature in the format of GitHub
 #: or of Standard Webhooks.
-HookScheme = Literal["token", "github", "standard"]
+HookScheme = Literal["token", "github", "standard", "stripe", "slack"]
 #: How many kept events one command replays or drops.
 MAX_SETTLED = 500
 
 
-class PutHook(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="put-hook"):
+class PutHook(Command, frozen=True, tag="put-hook"):
     """Creates a webhook, or changes how its requests are authenticated. Answer: True if it was
     created."""
 
@@ -27,20 +27,11 @@ class PutHook(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, 
     by: str
 
 
-class PutHook2(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="put-hook-2"):
-    """As `PutHook`, for the schemes of apply version 8."""
-
-    at: int
-    name: str
-    scheme: Literal["stripe", "slack"]
-    token: bytes
-    secret: str
-    by: str
+class PutHook2(PutHook, frozen=True, tag="put-hook-2"):
+    """`PutHook` for the schemes `stripe` and `slack`: 0.8 decodes them only under this tag."""
 
 
-class RecordRefusals(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-refusals"
-):
+class RecordRefusals(Command, frozen=True, tag="record-refusals"):
     """Records that a webhook has refused requests for one reason, for the hook and for each
     schedule that follows it. Answer: "recorded"."""
 
@@ -51,9 +42,7 @@ class RecordRefusals(
     reason: str
 
 
-class DeleteHook(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-hook"
-):
+class DeleteHook(Command, frozen=True, tag="delete-hook"):
     """Deletes a webhook. Its topic and the runs that it has started stay. Answer: "deleted"."""
 
     at: int
@@ -61,9 +50,7 @@ class DeleteHook(
     by: str
 
 
-class PublishEvent(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="publish-event"
-):
+class PublishEvent(Command, frozen=True, tag="publish-event"):
     """Publishes an event. Each schedule that follows the topic processes it once.
 
     Answer: the revision of the event, and False if an event with the same key was published
@@ -77,9 +64,7 @@ class PublishEvent(
     data: bytes
 
 
-class DeliverEvent(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="deliver-event"
-):
+class DeliverEvent(Command, frozen=True, tag="deliver-event"):
     """As `PublishEvent`, for an event that may be large, and with the request that brought it."""
 
     at: int
@@ -91,7 +76,7 @@ class DeliverEvent(
     request: bytes
 
 
-class FireEvent(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="fire-event"):
+class FireEvent(Command, frozen=True, tag="fire-event"):
     """Creates the run of an event, or records why there is none.
 
     Compare-and-set: refused unless `event` is the oldest that the schedule has not processed.
@@ -110,9 +95,7 @@ class FireEvent(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     reason: str
 
 
-class FireInGroup(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="fire-in-group"
-):
+class FireInGroup(Command, frozen=True, tag="fire-in-group"):
     """As `FireEvent`, with the event's value of `overlap_by`."""
 
     at: int
@@ -120,9 +103,7 @@ class FireInGroup(
     fire: FireEvent
 
 
-class SettleEvents(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="settle-events"
-):
+class SettleEvents(Command, frozen=True, tag="settle-events"):
     """Replays or discards a schedule's oldest kept events in a range, up to MAX_SETTLED. Answer:
     their numbers."""
 
@@ -132,16 +113,3 @@ class SettleEvents(
     last: int
     discards: bool
     by: str
-
-
-TopicCommand = (
-    PutHook
-    | PutHook2
-    | RecordRefusals
-    | DeleteHook
-    | PublishEvent
-    | DeliverEvent
-    | FireEvent
-    | FireInGroup
-    | SettleEvents
-)

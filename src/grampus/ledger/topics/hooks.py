@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.topics.commands import DeleteHook, PutHook, PutHook2
+from grampus.ledger.topics.commands import DeleteHook, PutHook
 from grampus.ledger.topics.events import HooksChanged
 
 MAX_HOOKS = 1_000
 
 
-def put_hook(tx: RunTransaction, command: PutHook | PutHook2) -> bool | Refusal:
+def put_hook(tx: RunTransaction, command: PutHook) -> bool | Refusal:
     is_new = tx.db.one("SELECT 1 FROM hook WHERE name = ?", (command.name,)) is None
     if is_new and tx.db.value("SELECT count(*) FROM hook") >= MAX_HOOKS:
         return Refusal("too-many", f"there are {MAX_HOOKS} hooks, which is the limit: delete some")

@@ -8,12 +8,10 @@ revision; 0 means that there must be no such item, and None accepts any state.
 
 from __future__ import annotations
 
-from msgspec import Struct
+from grampus.ledger.commands import Command
 
 
-class AddVaultKey(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="add-vault-key"
-):
+class AddVaultKey(Command, frozen=True, tag="add-vault-key"):
     """Adds a vault key, encrypted with a root key. Also used to add a copy of the same key for
     another root key.
 
@@ -28,9 +26,7 @@ class AddVaultKey(
     newest: str
 
 
-class RecordKeyBackup(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-key-backup"
-):
+class RecordKeyBackup(Command, frozen=True, tag="record-key-backup"):
     """Records that a user has stored these vault keys. Answer: "recorded"."""
 
     at: int
@@ -38,7 +34,7 @@ class RecordKeyBackup(
     by: str
 
 
-class PutItem(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="put-item"):
+class PutItem(Command, frozen=True, tag="put-item"):
     """Stores a secret or connection. Replaces the one with the same name and scope. Refused with
     the code `no-key` if the ledger does not have its vault key. Answer: True if it was created."""
 
@@ -61,9 +57,7 @@ class PutForAll(PutItem, frozen=True, tag="put-for-all"):
     """Like `PutItem`, for the scope `*` if a user has chosen it. See `choices.py`."""
 
 
-class DeleteItem(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-item"
-):
+class DeleteItem(Command, frozen=True, tag="delete-item"):
     """Deletes a secret or connection. Answer: "deleted"."""
 
     at: int
@@ -71,6 +65,3 @@ class DeleteItem(
     scope: str
     if_stamp: int | None
     by: str
-
-
-VaultCommand = AddVaultKey | RecordKeyBackup | PutItem | PutForAll | DeleteItem

@@ -6,10 +6,10 @@ from msgspec import Struct
 
 from grampus.domain.schedules.window import Window
 from grampus.ledger.backfills.commands import FireBackfill
+from grampus.ledger.commands import Command
 from grampus.ledger.dates.commands import AcceptTicks
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.runs.commands import FireTick, SubmitRun
-from grampus.ledger.runs.date_commands import FireDate
 from grampus.ledger.runs.flow_commands import DecideTasks, SubmitPart
 
 
@@ -22,9 +22,7 @@ class NewWindow(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
     window: Window
 
 
-class WithWindows(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="with-windows"
-):
+class WithWindows(Command, frozen=True, tag="with-windows"):
     """Applies `command`, and stores the windows of the runs that it has created. Answer: that of
     `command`.
 
@@ -55,20 +53,13 @@ class AcceptWindows(AcceptTicks, frozen=True, tag="accept-windows"):
     start: int | None = None
 
 
-class NoteTickRead(
-    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="note-tick-read"
-):
+class NoteTickRead(Command, frozen=True, tag="note-tick-read"):
     """Records that an attempt has read its tick from `context()`, so that its workflow is dated."""
 
     at: int
     session: int
     n: int
     has_window: bool
-
-
-WindowCommand = (
-    WithWindows | NoteTickRead | FireTickWindow | FireDate | FireBackfillWindow | AcceptWindows
-)
 
 
 def with_window(command: SubmitRun | SubmitPart | FireFollower, window: Window) -> WithWindows:

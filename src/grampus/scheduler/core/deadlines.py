@@ -14,12 +14,8 @@ from __future__ import annotations
 from typing import NamedTuple, Protocol
 
 from grampus.domain.workflow import Schedule
-from grampus.ledger.deadlines.commands import (
-    DeadlineCommand,
-    PassDeadline,
-    PassRunDeadline,
-    PlanDeadline,
-)
+from grampus.ledger.commands import Command
+from grampus.ledger.deadlines.commands import PassDeadline, PassRunDeadline, PlanDeadline
 from grampus.ledger.deadlines.views import Deadlines, DeadlineView
 
 #: Time between a deadline and the command that passes it, in ms.
@@ -52,14 +48,14 @@ class Calendar(Protocol):
 
 
 class DeadlineDecisions(NamedTuple):
-    commands: list[DeadlineCommand]
+    commands: list[Command]
     #: Latest wall time in ms of the next step, or None if there is nothing to wait for.
     wake_at: int | None
 
 
 def decide(epoch: int, now: int, known: Deadlines, calendar: Calendar) -> DeadlineDecisions:
     """Returns the commands that the leader proposes at the wall time `now`, in ms."""
-    commands: list[DeadlineCommand] = []
+    commands: list[Command] = []
     times = [] if known.next_moment is None else [known.next_moment + GRACE_MS]
     for view in known.workflows:
         if command := _decide_workflow(epoch, now, view, calendar):

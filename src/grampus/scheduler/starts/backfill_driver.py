@@ -12,7 +12,8 @@ from collections.abc import Sequence
 from grampus.clock import Clock
 from grampus.ledger.backfills.events import BackfillChanged
 from grampus.ledger.backfills.queries import running_backfills
-from grampus.ledger.proposer import AnyCommand, Proposer
+from grampus.ledger.commands import Command
+from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.events import TaskWork, WorkflowApplied
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.scheduler.proposing import propose_as_leader
@@ -81,7 +82,7 @@ class BackfillDriver:
         )
         return await self._propose(commands)
 
-    async def _propose(self, commands: Sequence[AnyCommand]) -> bool:
+    async def _propose(self, commands: Sequence[Command]) -> bool:
         if not commands or self._wake.stopped:
             return False
         refusals = await propose_as_leader(self._proposer, commands, BUSY_RETRY_S)

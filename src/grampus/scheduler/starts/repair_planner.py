@@ -11,10 +11,11 @@ from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.schedules.outdated import Date
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ids import run_id_of_key
-from grampus.ledger.backfills.repair_commands import EndRepair, FireRepair, LeftDate, RepairCommand
+from grampus.ledger.backfills.repair_commands import EndRepair, FireRepair, LeftDate
 from grampus.ledger.backfills.repairs import find_source
 from grampus.ledger.backfills.rows import OPEN, SUCCEEDED
 from grampus.ledger.backfills.waits import why_waits
+from grampus.ledger.commands import Command
 from grampus.ledger.date_states.causes import Causes
 from grampus.ledger.date_states.declared import Declarations
 from grampus.ledger.date_states.states import DateStates, read_states
@@ -40,7 +41,7 @@ class RepairPlanner:
         #: False while there is nothing to do until a repair begins or a workflow is published.
         self.is_needed = False
 
-    def next_commands(self, queries: RunQueries, now: int, epoch: int) -> list[RepairCommand]:
+    def next_commands(self, queries: RunQueries, now: int, epoch: int) -> list[Command]:
         with queries.database.transaction():
             repairs = running_repairs(queries)
             candidates = self._automatic.candidates(queries, now)
@@ -48,9 +49,7 @@ class RepairPlanner:
             if not repairs and not candidates:
                 return []
             states = read_states(queries, now, self._declarations)
-            commands: list[RepairCommand] = [
-                *self._automatic.begin(queries, states, candidates, now)
-            ]
+            commands: list[Command] = [*self._automatic.begin(queries, states, candidates, now)]
             for repair in repairs:
                 commands += _Step(queries, states, repair, now, epoch).commands()
         return commands

@@ -152,7 +152,7 @@ def _describe_changes(action: StartWorkflow, found: StartParams) -> str:
     return f"{action.name} gets {names} as JSON, which changes the value"
 
 
-def with_sub_run_windows(command: Command, found: Sequence[OpenWork]) -> Command | WithWindows:
+def with_sub_run_windows(command: Command, found: Sequence[OpenWork]) -> Command:
     """Adds to a command the windows of the runs that it starts, if any."""
     if not isinstance(command, DecideTasks):
         return command

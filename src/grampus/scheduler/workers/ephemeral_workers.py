@@ -9,12 +9,8 @@ import msgspec
 
 from grampus.clock import Clock
 from grampus.domain.resources.demand import WorkerSize
-from grampus.ledger.elastic.commands import (
-    DeleteSessions,
-    ElasticCommand,
-    ForgetWorker,
-    SetWorkerSize,
-)
+from grampus.ledger.commands import Command
+from grampus.ledger.elastic.commands import DeleteSessions, ForgetWorker, SetWorkerSize
 from grampus.ledger.elastic.queries import list_newest_workers, list_unused_sessions, list_vanished
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.queries.reader_pool import RunReaders
@@ -65,7 +61,7 @@ class EphemeralWorkerDriver:
         vanished = await read(lambda queries: list_vanished(queries.database))
         self._vanished = {each: self._vanished.get(each, ticks) for each in vanished}
         due = [each for each, since in self._vanished.items() if ticks - since >= FORGET_AFTER_MS]
-        commands: list[ElasticCommand] = [ForgetWorker(at, *each) for each in due[:MAX_FORGOTTEN]]
+        commands: list[Command] = [ForgetWorker(at, *each) for each in due[:MAX_FORGOTTEN]]
 
         newest = await read(lambda queries: list_newest_workers(queries.database))
         for group, session, stored in newest:

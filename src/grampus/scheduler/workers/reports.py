@@ -17,7 +17,8 @@ from grampus.domain.run import FINAL_ATTEMPT, AttemptState
 from grampus.domain.values.hash_lists import unpack_hashes
 from grampus.errors import GrampusError
 from grampus.ledger.bookings.commands import ReportAttempt2
-from grampus.ledger.datasets.commands import DatasetCommand, OfferChange
+from grampus.ledger.commands import Command
+from grampus.ledger.datasets.commands import OfferChange
 from grampus.ledger.outputs.commands import KeepListed
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.run_warnings.commands import AnnotateAttempt, RecordProcess, RecordTransfers
@@ -138,11 +139,11 @@ class ReportWriter:
             if parts and owner
         ]
 
-    def _offers(self, report: Report | ReportHealth) -> list[DatasetCommand]:
+    def _offers(self, report: Report | ReportHealth) -> list[Command]:
         if isinstance(report, ReportHealth) or report.state != AttemptState.SUCCEEDED:
             return []
         now = self._clock.now() if report.datasets or report.partitioned else 0
-        offers: list[DatasetCommand] = [
+        offers: list[Command] = [
             OfferChange(now, report.session, report.n, each) for each in report.datasets
         ]
         for change in report.partitioned:

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import msgspec
-
 from grampus.clock import SystemClock
 from grampus.domain.secrets.connection import ConnectionKind
 from grampus.domain.secrets.secret import CONNECTIONS
-from grampus.ledger.alerts.commands import AlertCommand, DropAlerts, MuteAlerts
+from grampus.ledger.alerts.commands import DropAlerts, MuteAlerts
+from grampus.ledger.commands import Command, encode_command
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -29,7 +28,7 @@ def drop_old_alerts(path: Path, by: str, *, quiet: bool = False) -> list[str]:
     ledger = Ledger(path)
     try:
         now = SystemClock().now()
-        commands: list[AlertCommand | DeleteItem] = [DropAlerts(now, by)]
+        commands: list[Command] = [DropAlerts(now, by)]
         names: list[str] = []
         if quiet:
             commands.append(MuteAlerts(now, "*", now + QUIET_MS, by))
@@ -40,7 +39,7 @@ def drop_old_alerts(path: Path, by: str, *, quiet: bool = False) -> list[str]:
         ledger.apply(
             ledger.applied_index + 1,
             ledger.applied_term,
-            [msgspec.msgpack.encode(command) for command in commands],
+            [encode_command(command) for command in commands],
         )
         return list(dict.fromkeys(names))
     finally:

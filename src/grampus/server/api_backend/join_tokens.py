@@ -9,7 +9,7 @@ from grampus.cluster import join_token
 from grampus.consensus.interfaces import Replica
 from grampus.errors import NotFound, Refused
 from grampus.ledger.access.acting import propose_for_caller
-from grampus.ledger.commands import Refusal
+from grampus.ledger.commands import Command, Refusal
 from grampus.ledger.keys import join_tokens
 from grampus.ledger.keys.commands import encode_command
 from grampus.ledger.keys.join_token_commands import (
@@ -18,7 +18,6 @@ from grampus.ledger.keys.join_token_commands import (
     CreateToken,
     RevokeToken,
     RevokeWorker,
-    TokenCommand,
 )
 from grampus.ledger.keys.join_tokens import TokenRow
 from grampus.storage.sqlite import Database
@@ -86,7 +85,7 @@ class JoinTokenAdmin:
         now = self._clock.now()
         await self._propose(RevokeToken(now, name) if what == "token" else RevokeWorker(now, name))
 
-    async def _propose(self, command: TokenCommand) -> None:
+    async def _propose(self, command: Command) -> None:
         """Proposes a command. Raises its refusal as NotFound or Refused."""
         encoded = [encode_command(command)]
         (answer,) = await propose_for_caller(self._replica.propose, encoded, [command])

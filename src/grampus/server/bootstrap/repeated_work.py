@@ -6,13 +6,13 @@ from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 
-import msgspec
 from msgspec import Struct
 
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.schedules.schedule import is_planned, next_tick, ticks_between
 from grampus.domain.schedules.tick_rules import missed_of
 from grampus.ledger.access.queries import read_table
+from grampus.ledger.commands import encode_command
 from grampus.ledger.datasets.queries import list_datasets
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.restores.commands import MarkRestored
@@ -118,4 +118,4 @@ def _time(ms: int) -> datetime:
 
 
 def _apply(ledger: Ledger, command: MarkRestored) -> None:
-    ledger.apply(ledger.applied_index + 1, ledger.applied_term, [msgspec.msgpack.encode(command)])
+    ledger.apply(ledger.applied_index + 1, ledger.applied_term, [encode_command(command)])

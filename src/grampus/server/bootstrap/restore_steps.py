@@ -5,12 +5,11 @@ from __future__ import annotations
 from contextlib import closing
 from pathlib import Path
 
-import msgspec
-
 from grampus.config import BUCKET_FILE
 from grampus.domain.cluster.member import Member
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.ledger.bucket.queries import read_setting
+from grampus.ledger.commands import encode_command
 from grampus.ledger.keys.join_token_commands import RevokeToken
 from grampus.ledger.keys.join_tokens import list_tokens
 from grampus.ledger.ledger import Ledger
@@ -34,7 +33,7 @@ def revoke_join_tokens(ledger_file: Path, me: Member, peers: tuple[str, ...], no
     ledger = Ledger(ledger_file)
     try:
         unused = [row.id for row in list_tokens(ledger.database) if row.used is None]
-        if commands := [msgspec.msgpack.encode(RevokeToken(now, id)) for id in unused]:
+        if commands := [encode_command(RevokeToken(now, id)) for id in unused]:
             ledger.apply(ledger.applied_index + 1, ledger.applied_term, commands)
     finally:
         ledger.close()

@@ -5,13 +5,12 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
-import msgspec
-
 from grampus.domain.health.upkeep import Backup
 from grampus.errors import NotFound, Refused, UsageError
 from grampus.ledger.backup import Contents
 from grampus.ledger.bucket.commands import UnsetBucket
 from grampus.ledger.bucket.queries import find_objects, read_setting
+from grampus.ledger.commands import encode_command
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -74,7 +73,7 @@ def settle_bucket(
         absent = set(named_blobs(queries)) - contents.blobs.keys() - set(contents.missing)
         objects = find_objects(queries, list(absent))
         if not (objects or keep):
-            command = msgspec.msgpack.encode(UnsetBucket(now, abandon=True))
+            command = encode_command(UnsetBucket(now, abandon=True))
             ledger.apply(ledger.applied_index + 1, ledger.applied_term, [command])
             advice = (
                 "The copy keeps all data on its own disk. To use the bucket again, run: grampus"

@@ -20,9 +20,9 @@ from grampus.domain.cluster.bucket import BucketUnavailable
 from grampus.domain.values.tail import Tail, read_tail
 from grampus.domain.values.trailer import Trailer
 from grampus.errors import InvalidInput, NoQuorum, Overloaded, Refused
-from grampus.ledger.bucket.commands import BucketCommand, RecordObject, ReleaseObject
+from grampus.ledger.bucket.commands import RecordObject, ReleaseObject
 from grampus.ledger.bucket.queries import Setting, StoredObject, find_objects, read_setting
-from grampus.ledger.commands import Refusal
+from grampus.ledger.commands import Command, Refusal
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.storage.blob_store import DiskFull, LocalBlobStore
@@ -125,13 +125,13 @@ class Transfers:
             raise unavailable(url, str(error)) from None
         return bucket
 
-    async def commit(self, command: BucketCommand) -> None:
+    async def commit(self, command: Command) -> None:
         """Raises NoQuorum if the ledger refuses, because callers then try again."""
         (answer,) = await self._proposer.propose(command)
         if isinstance(answer, Refusal):
             raise NoQuorum(f"{answer.reason}: try again")
 
-    async def try_commit(self, command: BucketCommand) -> bool:
+    async def try_commit(self, command: Command) -> bool:
         """Returns False if the ledger refuses."""
         (answer,) = await self._proposer.propose(command)
         return not isinstance(answer, Refusal)

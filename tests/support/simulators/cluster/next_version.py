@@ -13,10 +13,10 @@ from pathlib import Path
 from unittest.mock import patch
 
 import msgspec
-from msgspec import Struct
 
 from grampus.ledger import versions
 from grampus.ledger.apply_versions import NEW_COMMANDS
+from grampus.ledger.commands import Command
 from grampus.ledger.dispatch.table import HANDLERS
 from grampus.ledger.keys import handlers as cluster_handlers
 from grampus.ledger.keys.commands import Put
@@ -31,7 +31,7 @@ NEXT = NEWEST + 1
 _NEWEST_PUT = cluster_handlers.HANDLERS[Put]
 
 
-class Mark(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="mark"):
+class Mark(Command, frozen=True, tag="mark"):
     """A command that only the next version supports. Its result is "marked"."""
 
     at: int

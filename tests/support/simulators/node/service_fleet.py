@@ -19,6 +19,7 @@ import msgspec
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.service import SERVICE_KEYS
 from grampus.domain.workflow import Endpoint, Service, Shell, StepwiseUpdate, Task, Workflow
+from grampus.ledger.commands import Command
 from grampus.ledger.keys.limits import end_of_prefix
 from grampus.ledger.keys.queries import KeyQueries
 from grampus.ledger.runs import events
@@ -30,7 +31,6 @@ from grampus.ledger.services.commands import (
     RestartService,
     RollBackService,
     ScaleService,
-    ServiceCommand,
     StopService,
 )
 from grampus.ledger.services.queries.services import read_service
@@ -177,7 +177,7 @@ class ServiceFleet(WorkerFleet):
     def _drain(self, worker: str, draining: bool) -> None:
         self._ask(lambda: DrainWorker(self.world.now(), worker, draining, "ann"))
 
-    def _ask(self, command: Callable[[], ServiceCommand | DrainWorker]) -> None:
+    def _ask(self, command: Callable[[], Command]) -> None:
         self._unanswered += 1
         self._send(command, self._on_answered)
 

@@ -19,7 +19,7 @@ from pathlib import Path
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.workflow import Retry, Shell, Task, Workflow
 from grampus.errors import GrampusError
-from grampus.ledger.proposer import AnyCommand
+from grampus.ledger.commands import Command
 from grampus.ledger.runs.commands import ApplyWorkflow, SubmitRun, pack_definition
 from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.worker.link.routes import Routes
@@ -174,7 +174,7 @@ class WorkerFleet:
         if self._runs < self.runs:
             self.world.call_after(self.world.rng.uniform(0, self.run_pause_s), self._submit)
 
-    def _send(self, command: Callable[[], AnyCommand], then: Callable[[], None]) -> None:
+    def _send(self, command: Callable[[], Command], then: Callable[[], None]) -> None:
         """Sends a command to the leading server until it is answered, then calls `then`."""
         answered: list[bool] = []
 

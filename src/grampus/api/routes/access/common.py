@@ -15,12 +15,12 @@ from grampus.domain.access.table import AccessTable
 from grampus.domain.definition.workflow_pattern import is_workflow_pattern
 from grampus.domain.scalars.suggestions import did_you_mean, few_suggestions
 from grampus.errors import InvalidInput, NotFound, Problem
-from grampus.ledger.access.commands import AccessCommand
+from grampus.ledger.commands import Command
 
 _PATTERNS = "one name, the beginning of names such as etl_*, or * for all"
 
 
-async def change(state: AppState, command: AccessCommand) -> AccessTable:
+async def change(state: AppState, command: Command) -> AccessTable:
     """Proposes a command, and returns a table that contains its effect."""
     unwrap_answer(await state.backend.propose(command))
     await state.backend.barrier()

@@ -48,8 +48,8 @@ from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import KEY_LIMIT, content_hash, run_id, run_id_of_key
 from grampus.ledger.airflow.commands import StartDagRun
+from grampus.ledger.commands import Command
 from grampus.ledger.dependents.commands import WithDependents
-from grampus.ledger.proposer import AnyCommand
 from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -287,7 +287,7 @@ async def start_run(
     if body.like is not None and await find_taken(backend, rights.visible, [body.like]):
         raise NotFound(f"there is no run {body.like}")
     id = await chosen_id(backend, state.access, rights, body.workflow, body.id, idempotency_key)
-    command: AnyCommand | None = None
+    command: Command | None = None
     if id is not None:
         if existing := await backend.reads.query(RunQueries.run, id):
             # The workflow may have changed since, so only the hash shows if the request is equal.

@@ -49,6 +49,7 @@ from grampus.auth.endpoints import service_token
 from grampus.domain.access.roles import Role
 from grampus.domain.required_version import required_apply_version
 from grampus.errors import NotFound, Refused
+from grampus.ledger.commands import Command
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.commands import (
     ApplyService,
@@ -58,7 +59,6 @@ from grampus.ledger.services.commands import (
     RestartService,
     RollBackService,
     ScaleService,
-    ServiceCommand,
     StopService,
 )
 from grampus.ledger.services.queries.findings import read_findings
@@ -231,7 +231,7 @@ async def delete_service(state: TheState, name: Name, author: TheAuthor) -> None
     await _propose(state, name, DeleteService(state.backend.clock.now(), name, author))
 
 
-async def _propose(state: TheState, name: str, command: ServiceCommand) -> object:
+async def _propose(state: TheState, name: str, command: Command) -> object:
     """Returns the answer to a command for the service `name`. Raises NotFound and Refused."""
     try:
         return unwrap_answer(await state.backend.propose(command))

@@ -50,13 +50,13 @@ from grampus.domain.note_path import (
     read_note_path,
 )
 from grampus.errors import ConditionFailed, InvalidInput, NotFound, Problem, Refused
+from grampus.ledger.commands import Command
 from grampus.ledger.notes.commands import (
     ANY,
     MISSING,
     DeleteNote,
     MakeFolder,
     MoveNote,
-    NoteCommand,
     RestoreNote,
     SaveNote,
 )
@@ -123,7 +123,7 @@ def note_answer(view: NoteView, deleted: int | None = None) -> NoteAnswer:
     )
 
 
-async def propose(backend: Backend, command: NoteCommand) -> object:
+async def propose(backend: Backend, command: Command) -> object:
     """Proposes a command and returns its answer. Raises HttpProblem when the client has not seen
     the newest save of the note. Its text names the author of that save."""
     try:

@@ -103,11 +103,8 @@ async def put_hook(
         secret, value = _own_secret(name), make_secret(asked.scheme, backend.entropy(32))
         await backend.vault.put_secret(secret, value, scope=name, if_stamp=None, by=author_name())
     now, stored = backend.clock.now(), hash_token(token) if token else b""
-    command: PutHook | PutHook2
-    if asked.scheme == "stripe" or asked.scheme == "slack":
-        command = PutHook2(now, name, asked.scheme, stored, secret, author_name())
-    else:
-        command = PutHook(now, name, asked.scheme, stored, secret, author_name())
+    put = PutHook2 if asked.scheme in ("stripe", "slack") else PutHook
+    command = put(now, name, asked.scheme, stored, secret, author_name())
     is_new = unwrap_answer(await backend.propose(command))
     # A secret that was made for another scheme cannot be the one that the sender has.
     is_awaited = asked.scheme in SENDER_SECRETS and not asked.secret
