@@ -8,7 +8,7 @@ from grampus.domain.required_version import required_apply_version
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.alerts.commands import RUN_CHANNEL, AddAlertRule
 from grampus.ledger.backfills.commands import StartBackfill
-from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.ledger.deployments import files_versions, guards, history
 from grampus.ledger.deployments.commands import (
     ApplyFromProject,
@@ -59,7 +59,7 @@ class Site:
         self.do(RaiseVersion(0, version or newest()))
 
     def do(self, *commands):
-        encoded = [msgspec.msgpack.encode(command) for command in commands]
+        encoded = [encode_command(command) for command in commands]
         return self.ledger.apply(self.ledger.applied_index + 1, 1, encoded)[0][-1]
 
     def deploy(self, *texts, source="shop", time=None, dry_run=False, prune=True, **options):

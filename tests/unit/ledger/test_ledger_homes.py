@@ -7,7 +7,7 @@ from grampus.domain.airflow.tasks import airflow_task
 from grampus.domain.definition.origin import Checkout
 from grampus.domain.validation.airflow import check_airflow
 from grampus.domain.workflow import Airflow, AirflowHome, Workflow
-from grampus.ledger.commands import RaiseVersion, Refusal
+from grampus.ledger.commands import RaiseVersion, Refusal, encode_command
 from grampus.ledger.deployments.commands import (
     ApplyFromProject,
     Deployment,
@@ -55,7 +55,7 @@ class Site:
         self.deploy(1, dag("a"), dag("b"))
 
     def do(self, *commands):
-        encoded = [msgspec.msgpack.encode(command) for command in commands]
+        encoded = [encode_command(command) for command in commands]
         return self.ledger.apply(self.ledger.applied_index + 1, 1, encoded)[0][-1]
 
     def deploy(self, at, *dags):

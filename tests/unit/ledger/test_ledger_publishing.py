@@ -2,14 +2,13 @@
 
 import random
 
-import msgspec
 import pytest
 
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.workflow import Shell, StartWorkflow, Task, Workflow
 from grampus.ledger.batch import Batch
 from grampus.ledger.checksum import checksum
-from grampus.ledger.commands import RaiseVersion, Refusal
+from grampus.ledger.commands import RaiseVersion, Refusal, encode_command
 from grampus.ledger.keys.keyspace import Keyspace
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.pools.commands import SetPool
@@ -47,7 +46,7 @@ class Site:
         self.do(RaiseVersion(0, newest()), SetPool(0, "db", 1, "ann"))
 
     def do(self, *commands):
-        encoded = [msgspec.msgpack.encode(command) for command in commands]
+        encoded = [encode_command(command) for command in commands]
         answers, self.events = self.ledger.apply(self.ledger.applied_index + 1, 1, encoded)
         return answers[-1]
 
