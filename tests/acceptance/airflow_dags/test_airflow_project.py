@@ -139,7 +139,7 @@ def test_dates_and_sensors_on_them(client, deployed):
     assert value(client, run, "own") == [
         "included",
         "sqlite",
-        "scheduled__2026-09-21T06:00:00+00:00",
+        "scheduled__2026-09-22T06:00:00+00:00",
     ]
     assert "2026-09-21 eu" in str(value(client, run, "query"))
     finish(client, waiting)
