@@ -70,7 +70,6 @@ TASK_OPTIONS = {
     "secrets":      Option(4,   True,  "yes",  False,  False, False,  "applies"),
     "connections":  Option(8,   True,  "no",   False,  False, False,  "applies"),
     "when":         Option(5,   False, "flow", True,   False, False,  "applies"),
-    "strict":       Option(8,   True,  "no",   True,   False, False,  "applies"),
     "optional":     Option(5,   False, "flow", True,   False, False,  "applies"),
     "cleanup":      Option(5,   False, "no",   True,   False, False,  "applies"),
     "map":          Option(5,   False, "flow", True,   False, False,  "applies"),

@@ -268,8 +268,6 @@ class Wait(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, 
     #: Moves the tick for `after`: a duration such as `-4h`, or `previous`. `all` stands for every
     #: tick in the window of the run, or every run in the `period`.
     tick: str | None = None
-    #: `file` and `after` follow the rules of apply version 8 (`strict_rules`).
-    strict: bool = False
     #: With `after`: the wait succeeds if the tick has no run, and none is going to start.
     allow_missing: bool = False
     #: With `after`: the run uses no data of the other workflow, so a repair there outdates nothing.
@@ -278,8 +276,6 @@ class Wait(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, 
     period: str | None = None
     #: With `period`: only the newest run of each day or hour has to succeed.
     newest: bool = False
-    #: Set by the server. Without it, a `period` implies `newest`, unless `tick` is `all`.
-    tick_rules: bool = False
 
 
 class Approve(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, tag="approve"):
@@ -537,8 +533,6 @@ class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     pool: PoolClaim | None = None
     #: In place of `pool`, if there are several: an attempt takes its places in all of them at once.
     pools: tuple[PoolClaim, ...] = ()
-    #: `when` never takes a text for a boolean or a number (`strict_rules`).
-    strict: bool = False
     #: Names of connections that the cells of a notebook use.
     connections: tuple[str, ...] = ()
     #: Attempts of a Python task may run in the process of earlier ones: with "run", only of
@@ -684,7 +678,7 @@ class Schedule(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     #: Interval in ms, counted from `start` or the epoch.
     every: int | None = None
     tz: str = "UTC"
-    #: None if the user hasn't chosen; `schedules.tick_rules` has the defaults.
+    #: None if the user hasn't chosen; `schedules.defaults` has the defaults.
     missed: Missed | None = None
     overlap: ScheduleOverlap | None = None
     #: ISO dates or date-times in `tz`. No ticks are planned before `start` and after `end`.
@@ -704,8 +698,6 @@ class Schedule(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     #: Until the definition is published, `tz` may be "": that of the first of them.
     after: tuple[str, ...] = ()
     per: Per | None = None
-    #: `where` never takes a text for a boolean or a number (`strict_rules`).
-    strict: bool = False
     #: Set by the server for `after` without `per` and `tz`: each run has the time zone of the run
     #: that it follows, and `tz` only formats the ticks of the schedule.
     inherits_tz: bool = False
@@ -723,8 +715,6 @@ class Schedule(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     postpone: bool = False
     #: With `per`: only the last tick of the period has to succeed.
     newest: bool = False
-    #: Set by the server. Without it, the schedule keeps the defaults of 0.7 (`tick_rules`).
-    tick_rules: bool = False
 
 
 AlertKind = Literal["failed", "succeeded", "recovered", "retry", "lost", "late", "warning"]
@@ -825,12 +815,12 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     imported_from: str = ""
     #: Why its tasks lack the `reuse: run` that they were declared with.
     why_unshared: str = ""
-    #: Loaders and the API set it to 3. With 0, it was published under the earlier data rules.
-    data_rules: Literal[0, 3] = 0
     #: None leaves its repairs to people.
     repair: AutoRepair | None = None
     #: By task: what it must not change, besides what `find_later_uses` sees in the graph.
     later_uses: dict[str, tuple[LaterUse, ...]] = field(default_factory=dict)
+    #: Why it can't run, and what to change. An upgrade sets it where it can't keep the meaning.
+    held: str = ""
 
     def content(self) -> bytes:
         """Returns the canonical bytes, which `read_workflow` reads. Fields and the names of
@@ -848,6 +838,7 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
 
 _ENCODER = msgspec.json.Encoder(order="sorted")
 _DECODER = msgspec.json.Decoder(Workflow)
+_TASK_DECODER = msgspec.json.Decoder(Task)
 _HasParams = TypeVar("_HasParams", bound=Sql | Notebook | Score | StartWorkflow | Schedule)
 
 
@@ -887,7 +878,22 @@ def _encode_task_values(task: Task) -> Task:
 def read_workflow(content: bytes) -> Workflow:
     """Returns the workflow for bytes of `Workflow.content`. Raises msgspec.ValidationError, also
     for unknown fields."""
-    return _DECODER.decode(content)
+    try:
+        return _DECODER.decode(content)
+    except msgspec.ValidationError:
+        from grampus.domain.definition.previous_release import without_marks
+
+        return msgspec.convert(without_marks(msgspec.json.decode(content, type=dict)), Workflow)
+
+
+def read_task(spec: bytes) -> Task:
+    """Like `read_workflow`, for the JSON of a task that a worker has received."""
+    try:
+        return _TASK_DECODER.decode(spec)
+    except msgspec.ValidationError:
+        from grampus.domain.definition.previous_release import task_without_marks
+
+        return msgspec.convert(task_without_marks(msgspec.json.decode(spec)), Task)
 
 
 def called_by(workflow: Workflow) -> list[str]:

@@ -12,3 +12,4 @@ NEW_FIELDS: dict[str, dict[str, int]] = {
     "publish-all": {"needs": 16},
     "submit-trial-group": {"needs": 16},
 }
+CONVERTED_VERSION = 16  # Stored definitions have no marks of their age, and some are held.

@@ -26,7 +26,6 @@ from grampus.ledger.runs.events import RunRetried, RunStarted
 from grampus.ledger.runs.flow_commands import Decision
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
-from grampus.ledger.runs.large_inputs import definitions_for
 from grampus.ledger.runs.queries.parking import read_parking
 from grampus.ledger.runs.retries import longest_wait
 from grampus.scheduler.core.inputs import (
@@ -262,9 +261,7 @@ class StateLoader:
                     )
                 )
             if attempt := attempts.pop(down, None):
-                task = _ready_task(
-                    self._db, graph, run, down, attempt, now, False, priority, unfinished=index
-                )
+                task = _ready_task(self._db, graph, run, down, attempt, now, False, priority)
                 found.append(task)
         return tuple(found)
 
@@ -417,7 +414,6 @@ def _ready_task(
     due: int,
     retrying: bool,
     priority: int,
-    unfinished: int | None = None,
 ) -> ReadyTask:
     """Returns the scheduler's entry for a task that can start. `priority` is that of the run."""
     task = current_task(db, graph, run, index)
@@ -425,7 +421,7 @@ def _ready_task(
         run, index, attempt, due, task.group, task.slots, priority + task.priority, retrying,
         longest_wait(task), graph.endpoints.get(index), task.spark or "",
         task_index(index) in graph.notebooks, graph.environment_of(index, run),
-        bool(graph.secrets_of(index).names), definitions_for(db, graph, run, index, unfinished),
+        bool(graph.secrets_of(index).names), graph.definitions_of(index),
         graph.is_looking(index), task.claims + scheduler_claims(db, graph, run, index),
         needs=graph.needs_of(index), name=graph.label(index), datasets=graph.datasets_of(index),
     )  # fmt: skip

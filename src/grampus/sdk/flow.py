@@ -481,10 +481,9 @@ def finish(workflow: Workflow, places: Mapping[str, Place]) -> tuple[Workflow, l
     """Returns the canonical form of `workflow`, and the problems that its validation finds.
 
     `places`: file and line of each field, for the problems."""
-    from grampus.domain.strict_rules import with_strict_rules
     from grampus.domain.validation import workflow as validation
 
-    return validation.finish(workflow, places, with_strict_rules)
+    return validation.finish(workflow, places)
 
 
 def _check_branches(

@@ -36,7 +36,6 @@ from grampus.domain.later_uses import find_later_uses
 from grampus.domain.params import resolve_params
 from grampus.domain.run import TaskState
 from grampus.domain.schedules.planned_ticks import read_tick
-from grampus.domain.schedules.tick_rules import with_tick_rules
 from grampus.domain.schedules.window import Window, own_window, passed_window
 from grampus.domain.templates.references import FILES_INPUT
 from grampus.domain.templates.template import render
@@ -177,7 +176,7 @@ def run_local(
     at = SystemClock().now() if tick is None else tick
     if isinstance(at, str | date):
         at = read_tick(workflow, at)
-    window = at if isinstance(at, Window) else own_window(with_tick_rules(workflow), at)
+    window = at if isinstance(at, Window) else own_window(workflow, at)
     given = {name: param_json(value) for name, value in params.items()}
     called = called or SubRun(resolve_params(workflow.params, given, window.scope()), {})
     run = LocalRun(called.params, {} if outputs is None else outputs)

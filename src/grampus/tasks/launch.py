@@ -34,7 +34,17 @@ from grampus.domain.templates.template import (
 )
 from grampus.domain.templates.values_in_code import check_values
 from grampus.domain.workbench import is_interpreter
-from grampus.domain.workflow import REPORT_FILE, Notebook, Python, Serve, Shell, Sleep, Task, Wait
+from grampus.domain.workflow import (
+    REPORT_FILE,
+    Notebook,
+    Python,
+    Serve,
+    Shell,
+    Sleep,
+    Task,
+    Wait,
+    read_task,
+)
 from grampus.system.kept_release import import_root, kept
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.installer.variables import SETTINGS
@@ -182,7 +192,6 @@ class Plan(Struct, frozen=True):
         return isinstance(self.task.action, Shell | Sleep)
 
 
-_TASKS = msgspec.json.Decoder(Task)
 _PARAMS = msgspec.json.Decoder(dict[str, Any])
 
 
@@ -191,7 +200,7 @@ def plan(spec: bytes) -> Plan:
     """Returns the plan of the task that `spec` declares. Raises TaskFailure when `spec` cannot be
     decoded, for example because a newer server has sent it."""
     try:
-        task = _TASKS.decode(spec)
+        task = read_task(spec)
     except msgspec.DecodeError as error:
         raise TaskFailure(f"this worker cannot read the task's declaration: {error}") from None
     if isinstance(task.action, Notebook) and task.action.report:
@@ -295,7 +304,7 @@ def _prepare(
     cwd = _cwd(task, scope, folder, None if task.image else common.get("HOME"))
     if isinstance(task.action, Wait) and (path := wait.path_in(invocation.seen)):
         # Only the first check has to render the path.
-        return Process(wait.argv(path, invocation.seen, task.action.strict), env, cwd, None)
+        return Process(wait.argv(path, invocation.seen), env, cwd, None)
     if not direct:
         unrendered: tuple[str, ...] = ()
         if task_plan.templated_env and isinstance(task.action, Python):
@@ -313,7 +322,7 @@ def _prepare(
     action = task.action
     if isinstance(action, Wait):
         path = render_simple(action.file or "", scope or {}, quote=False)
-        return Process(wait.argv(path, invocation.seen, action.strict), env, cwd, None)
+        return Process(wait.argv(path, invocation.seen), env, cwd, None)
     if isinstance(action, Sleep):
         return Process(sleep.argv(action), env, cwd, None)
     if isinstance(action, Serve):

@@ -5,17 +5,17 @@ from datetime import datetime
 from unittest.mock import Mock
 
 import pytest
+from grampus.ledger.tick_windows.earlier_ticks import judge_earlier_ticks, list_earlier_schedules
 
 from grampus.api.definitions.schedule_changes import describe_schedule_changes
 from grampus.api.routes.runs.starts import StartRequest, submission
-from grampus.domain.schedules.tick_rules import with_tick_rules
+from grampus.domain.schedules.defaults import with_tick_rules
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.workflow import DatasetWrite, Param, Schedule, Shell, Task, Workflow
 from grampus.ledger.date_states.states import read_states
 from grampus.ledger.runs.queries.windows import find_window
 from grampus.ledger.runs.tick_uses import read_tick_use
 from grampus.ledger.tick_windows.dated import covered_by
-from grampus.ledger.tick_windows.earlier_ticks import judge_earlier_ticks, list_earlier_schedules
 from grampus.ledger.windows.commands import NoteTickRead
 from grampus.protocol import Report
 from grampus.scheduler.workers.reports import ReportWriter

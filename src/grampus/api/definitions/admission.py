@@ -33,16 +33,18 @@ from grampus.api.problems import (
 from grampus.api.rights.uploads import Uploads
 from grampus.domain import workflow as model
 from grampus.domain.access.roles import Role
-from grampus.domain.schedules.tick_rules import with_tick_rules
+from grampus.domain.definition.previous_release import with_marks, without_marks
 from grampus.domain.validation.notify import MAX_RULES, too_many_rules
 from grampus.domain.validation.size import TASKS_LIMIT, too_many_tasks
 from grampus.domain.validation.workflow import finish
 from grampus.errors import InvalidInput, Problem
 from grampus.ids import is_name
+from grampus.ledger.apply_versions import CONVERTED_VERSION
 from grampus.ledger.runs.commands import (
     COMMAND_LIMIT,
     pack_definition,
 )
+from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.system.allowance import spend
 
 #: Maximum size of a packed definition in bytes. The other fields of its command need the remaining
@@ -86,25 +88,21 @@ def read_definition(definition: dict[str, Any]) -> model.Workflow:
     """Parses and checks the definition of a client. Raises InvalidInput with all errors."""
     _count_entries(definition)
     try:
-        workflow, problems = finish(msgspec.convert(definition, model.Workflow))
+        workflow, problems = finish(msgspec.convert(without_marks(definition), model.Workflow))
     except msgspec.ValidationError as error:
         raise InvalidInput(
             [_with_task_name(convert_msgspec_error(error, _FIELDS), definition)]
         ) from error
     if problems := problems or _hidden_problems(definition):
         raise InvalidInput(problems)
-    # Without this mark, it would count as published under the earlier data rules.
-    tasks = workflow.tasks
-    if any(x.reads or x.writes or isinstance(x.action, model.StartWorkflow) for x in tasks):
-        return msgspec.structs.replace(workflow, data_rules=3)
     return workflow
 
 
 async def receive_definition(
     backend: Backend, uploads: Uploads, definition: dict[str, Any], purpose: Purpose = "publish"
 ) -> model.Workflow:
-    """Like `read_definition`, with the passwords that answers of this cluster hide, and with the
-    defaults that depend on its version. Raises Forbidden unless the caller may apply it."""
+    """Like `read_definition`, with the passwords that answers of this cluster hide.
+    Raises Forbidden unless the caller may apply it."""
     if isinstance(name := definition.get("name"), str):
         uploads.rights.require(name, Role.AUTHOR)
     _count_entries(definition)
@@ -114,7 +112,7 @@ async def receive_definition(
     await check_rights(backend, uploads, workflow, purpose)
     if workflow.bundle is not None and await uploads.foreign([workflow.bundle]):
         raise _missing_bundle(workflow.bundle)
-    return with_tick_rules(with_notebook_folders(workflow))
+    return with_notebook_folders(workflow)
 
 
 async def check_rights(
@@ -171,7 +169,8 @@ async def packed_for_log(
     await check_databases(backend, workflow)
     await check_channels(backend, workflow)
     await check_served_model(backend, workflow)
-    packed = pack_definition(workflow.content())
+    is_converted = await backend.reads.query(RunQueries.has_version, CONVERTED_VERSION)
+    packed = pack_definition(workflow.content() if is_converted else with_marks(workflow.content()))
     if len(packed) > DEFINITION_LIMIT:
         raise HttpProblem(
             "too-large",

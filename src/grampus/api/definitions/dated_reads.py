@@ -1,5 +1,4 @@
-"""Refuses to publish a workflow whose dates would fail for what they read or write, or whose tasks
-would get other data than its version from the earlier data rules gave them.
+"""Refuses to publish a workflow whose dates would fail for what they read or write.
 
 The caller's right to read each dataset has been checked before, and only the writers that they may
 see count. So a refusal tells them nothing about another team that they couldn't look up.
@@ -15,7 +14,7 @@ from typing import NamedTuple
 from grampus.api.backend import Backend
 from grampus.domain.access.visible import Visible
 from grampus.domain.datasets.latest import written_by
-from grampus.domain.flow.own_partitions import TICKS, Dates, daily, unexplained_reads
+from grampus.domain.flow.own_partitions import TICKS, Dates, unexplained_reads
 from grampus.domain.validation.clock_changes import check_repeated_hours
 from grampus.domain.validation.dated_reads import (
     check_reads,
@@ -24,10 +23,8 @@ from grampus.domain.validation.dated_reads import (
     find_ticks_among,
     find_written_examples,
 )
-from grampus.domain.validation.earlier_definitions import check_successor, implied_dates
 from grampus.domain.workflow import Schedule, Workflow
 from grampus.errors import Problem
-from grampus.ledger.datasets.earlier_workflows import read_earlier
 from grampus.ledger.datasets.users import find_users
 from grampus.ledger.runs.dataset_rows import latest_key
 from grampus.ledger.runs.queries.dataset_writers import find_writing_workflows
@@ -48,8 +45,6 @@ class _Known(NamedTuple):
     #: The datasets that don't exist yet, and the workflows that may write them.
     missing: set[str]
     writers: list[Workflow]
-    #: The published versions from the earlier data rules, by name.
-    earlier: dict[str, Workflow]
     #: The ticks of each dataset's writers, once these workflows are published.
     writer_ticks: dict[str, list[Schedule]]
     #: By the name of a writer.
@@ -61,7 +56,7 @@ async def check_dated_reads(
 ) -> dict[str, list[Problem]]:
     """Returns the problems of workflows that are published together, by name."""
     known = await backend.reads.query(_read_known, workflows, visible)
-    if not (known.dates or known.earlier):
+    if not known.dates:
         return known.collisions
     for reader in (each for each in workflows if each.name in known.dates):
         reads = (x for task in reader.tasks for x in unexplained_reads(task).values())
@@ -71,14 +66,10 @@ async def check_dated_reads(
 
 
 def _read_known(queries: RunQueries, workflows: Sequence[Workflow], visible: Visible) -> _Known:
-    earlier = read_earlier(queries, [each.name for each in workflows])
     dates = {}
-    if readers := list(filter(datasets_to_check, workflows)):
+    if any(map(datasets_to_check, workflows)):
         dates = find_known_dates(workflows, partial(newest_version, queries))
-    for each in (x for x in readers if x.name in earlier and x.name not in dates):
-        if implied_dates(earlier[each.name]):
-            dates[each.name] = daily(each)
-    known, db = _Known(dates, {}, set(), list(workflows), earlier, {}, {}), queries.database
+    known, db = _Known(dates, {}, set(), list(workflows), {}, {}), queries.database
     own = {each.name: each for each in workflows}
 
     def find(name: str) -> Workflow | None:
@@ -109,6 +100,4 @@ def _find_problems(workflows: Sequence[Workflow], known: _Known) -> dict[str, li
             found[each.name] += check_reads(
                 each, known.dates[each.name], examples, known.writer_ticks
             )
-        if each.name in known.earlier:
-            found[each.name] += check_successor(known.earlier[each.name], each)
     return {name: problems for name, problems in found.items() if problems}

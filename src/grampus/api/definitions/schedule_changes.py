@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from grampus.domain.definition.dropped_options import describe_dropped_options
 from grampus.domain.flow.used_ticks import use_in_definition
 from grampus.domain.schedules.planned_ticks import previous_tick
 from grampus.domain.schedules.schedule import is_planned, next_tick
@@ -12,10 +13,8 @@ from grampus.domain.schedules.tick_names import describe_tick
 from grampus.domain.schedules.tick_use import Grain, TickUse, combine
 from grampus.domain.schedules.window_starts import has_tick
 from grampus.domain.workflow import Workflow
-from grampus.ledger.datasets.earlier_workflows import describe_lost_options
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.tick_uses import read_tick_use
-from grampus.ledger.tick_windows.earlier_ticks import describe_new_rules
 from grampus.ledger.tick_windows.succession import kept_version
 
 _DAYS = TickUse(Grain.DAY)
@@ -31,8 +30,7 @@ def describe_schedule_changes(
     if (old := queries.graph(new.name, before)) is None:
         return []
     return [
-        *describe_new_rules(queries, old.workflow, new),
-        *describe_lost_options(queries, old, new),
+        *describe_dropped_options(old.workflow, new),
         *_moves(queries, old.workflow, new, now),
     ]
 
@@ -53,7 +51,7 @@ def _moves(queries: RunQueries, old: Workflow, new: Workflow, now: int) -> Itera
             [read_tick_use(queries.database, queries.graph, name), use_in_definition(new)]
         )
         what = describe_tick(name, coming, schedule.tz)
-        if schedule.tick_rules and use.needs_its_dates and use.grain <= Grain.DAY:
+        if not new.airflow_rules and use.needs_its_dates and use.grain <= Grain.DAY:
             yield f"{what} is skipped, because that day has already run"
         else:
             yield (

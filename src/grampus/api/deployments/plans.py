@@ -20,7 +20,6 @@ from grampus.domain.definition.file_changes import differs_beyond_files
 from grampus.domain.workflow import Workflow
 from grampus.ledger.deployments.commands import RENAMED_TO, Changed, Published
 from grampus.ledger.deployments.queries import read_origin
-from grampus.ledger.runs.earlier_versions import is_earlier_version
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -36,10 +35,6 @@ def spend_on_plan(queries: RunQueries, names: list[str]) -> None:
     if queries.database.meter is not None:
         for name in names:
             queries.workflow(name)
-
-
-def _is_from_earlier_release(queries: RunQueries, name: str, version: int) -> bool:
-    return is_earlier_version(queries.database, name, version)
 
 
 class Plan:
@@ -62,7 +57,7 @@ class Plan:
                 asked = workflow, self._now, result.before
                 notes += await backend.reads.query(describe_schedule_changes, *asked)
             if found.get("definition") == "":
-                notes.append(await self._describe_unseen(workflow, result.before))
+                notes.append("the definition differs only in hidden values, such as a password")
             notes += await self._replaced(name, result.before)
         # Remarks about workflows that don't exist yet would be wrong before they are published.
         if not self._dry_run and (result.created or workflow.service is not None):
@@ -102,12 +97,6 @@ class Plan:
             if found["change"] == "changed":
                 found["definition"] = await asyncio.to_thread(definition_diff, old, new)
         return found
-
-    async def _describe_unseen(self, new: Workflow, before: int) -> str:
-        """Says why a definition counts as changed, although its text is the same."""
-        if await self._backend.reads.query(_is_from_earlier_release, new.name, before):
-            return "it was last published by an earlier release"
-        return "the definition differs only in hidden values, such as a password"
 
     async def _replaced(self, name: str, version: int) -> list[str]:
         origin = await self._backend.reads.query(read_origin, name, version)

@@ -9,7 +9,6 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from grampus.api.requests.earlier_reloads import refuse_reload
 from grampus.api.responses import local_text
 from grampus.domain.datasets.options import uses_of
 from grampus.domain.datasets.runs_by_hand import (
@@ -43,8 +42,6 @@ def check_run_by_hand(
     """Returns the command with its mark, if it needs one. `given` names the params that aren't
     defaults. Raises Refused if the run is known to write a partition that needs a tick."""
     window = window_at(read_tick_sources(queries, workflow), submit.tick)
-    if not workflow.data_rules:
-        refuse_reload(queries, workflow, window, submit.params)
     days = _day_params(workflow).intersection(given)
     scope = {"params": msgspec.json.decode(submit.params), "tick": window.scope()}
     _refuse_dated(queries.database, workflow, window.tz, _render_writes(workflow, scope, days))

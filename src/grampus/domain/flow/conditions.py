@@ -19,7 +19,7 @@ from grampus.domain.scalars.database_values import TYPES, encode_marked, read_ta
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.templates.ended_task import EndedTask
 from grampus.domain.templates.expressions.comparison import strict_types
-from grampus.domain.templates.references import ITEM, STRICT, WARN, TemplateError, refuse
+from grampus.domain.templates.references import IS_CONDITION, ITEM, WARN, TemplateError, refuse
 from grampus.domain.templates.template import evaluate, tick_scope
 from grampus.domain.templates.value_text import json_of, to_plain
 from grampus.domain.values.references import Reference
@@ -49,8 +49,6 @@ class Scope(Struct, frozen=True):
     outputs: dict[str, Any]
     #: The previous tick of the schedule, if there is one.
     tick_start: int | None = None
-    #: `Task.strict`
-    strict: bool = False
     #: The tasks whose entries in `outputs` are outlines of pickles.
     outlined: tuple[str, ...] = ()
     #: The tasks whose entries in `outputs` have the tags of `database_values`.
@@ -82,7 +80,6 @@ class Scope(Struct, frozen=True):
             "tick": tick_scope(self.tick, self.tz, self.tick_start, self.tick_covered),
             "run": {"id": self.run, "workflow": self.workflow, "version": self.version},
             WARN: refuse,
-            STRICT: "parts" if self.strict else None,
         }
 
 
@@ -98,8 +95,7 @@ def evaluate_condition(when: str, scope: Scope) -> Condition:
     """Evaluates the expression `when`, and returns its result."""
     try:
         values = scope.values()
-        if scope.strict:
-            values[STRICT] = "whole"
+        values[IS_CONDITION] = True
         with strict_types():
             holds = evaluate(when, values)
     except (TemplateError, InvalidInput, ValueError) as error:

@@ -15,14 +15,13 @@ from grampus.domain.datasets.latest import LATEST
 from grampus.domain.datasets.options import DatasetUse, uses_of
 from grampus.domain.datasets.partition_names import is_pattern
 from grampus.domain.datasets.selectors import SelectorError, render_uses
-from grampus.domain.flow.earlier_names import with_params_shown
 from grampus.domain.flow.own_partitions import INSERTION
 from grampus.domain.params import default_value
 from grampus.domain.schedules.schedule_params import convert_value
 from grampus.domain.schedules.window import Find, Window, passed_window
 from grampus.domain.templates.references import ITEM
 from grampus.domain.templates.template import evaluate, is_template, references_in
-from grampus.domain.workflow import DatasetRead, StartWorkflow, Task, Workflow
+from grampus.domain.workflow import StartWorkflow, Task, Workflow
 
 #: How many sub-workflows of one date are looked at.
 _MAX_CALLS = 200
@@ -90,8 +89,7 @@ def _name_task(
         return False
 
     for use in uses_of(task):
-        shown = with_params_shown(workflow, DatasetRead("", partitions=use.partitions))
-        templates = tuple(_with_stars(each, can_render) for each in shown.partitions)
+        templates = tuple(_with_stars(each, can_render) for each in use.partitions)
         selectors = _render(use, templates, scope) if templates else ()
         is_vague = selectors == _EVERYTHING or any(
             is_pattern(each) and not is_template(each) for each in templates

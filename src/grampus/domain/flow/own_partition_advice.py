@@ -11,7 +11,6 @@ from msgspec.structs import replace
 
 from grampus.domain.datasets.latest import LATEST
 from grampus.domain.datasets.options import in_full
-from grampus.domain.flow.earlier_names import with_params_shown
 from grampus.domain.flow.own_partitions import (
     INSERTION,
     Dates,
@@ -59,7 +58,7 @@ class DatedRead(Struct, frozen=True):
     def of(
         cls, workflow: Workflow, task: Task, dataset: str, dates: list[Dates], example: str
     ) -> DatedRead:
-        read = with_params_shown(workflow, in_full(task.reads[dataset]))
+        read = in_full(task.reads[dataset])
         outputs = references_in(read.partitions).outputs
         actions = (
             [each.action for each in workflow.tasks if each.name in outputs] if outputs else []

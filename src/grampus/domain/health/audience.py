@@ -17,7 +17,7 @@ _OF_WORKFLOWS = (
     "unfinished_dates",
     "exposed_service",
     "private_notebook",
-    "earlier_data_rules",
+    "held_workflow",
 )
 
 
@@ -50,6 +50,6 @@ def _as_alarm(condition: Condition) -> str:
 
 def _without_details(condition: Condition) -> Condition:
     """Leaves out the bucket's address, and the names that may be another team's."""
-    if condition.kind in ("bucket", "backup_failed", "open_keys", "only_warns"):
+    if condition.kind in ("bucket", "backup_failed", "open_keys"):
         return replace(condition, cause=condition.cause.partition(": ")[0])
     return replace(condition, remedy=re.sub(r" \(grampus run logs [^)]*\)", "", condition.remedy))

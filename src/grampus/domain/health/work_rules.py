@@ -8,7 +8,6 @@ from msgspec import Struct
 
 from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.domain.health.condition import Condition
-from grampus.domain.health.crowding import name_workflows
 from grampus.domain.health.settings import MISPLACED_SETTING
 from grampus.domain.scalars.size import describe_size
 from grampus.domain.schedules.schedule_names import workflow_of
@@ -177,18 +176,6 @@ def judge_exposed(services: Sequence[str]) -> Iterator[Condition]:
         )
 
 
-def judge_unguarded(workflows: Sequence[str]) -> Iterator[Condition]:
-    if workflows:
-        names = name_workflows(workflows)
-        yield Condition(
-            "only_warns",
-            "",
-            f"workflows from before the upgrade only warn about wrong results: {names}",
-            "fix what their recent runs warn about, and deploy them again",
-            "warning",
-        )
-
-
 def judge_private_notebooks(workflows: Sequence[str]) -> Iterator[Condition]:
     for name in workflows:
         yield Condition(
@@ -218,3 +205,11 @@ def judge_clock(server: str, doubt: str) -> Iterator[Condition]:
     if doubt:
         remedy = f"set the clock of {server}. If it is right: grampus schedule trust-clock"
         yield Condition("clock_held", server, f"schedules are held back: {doubt}", remedy)
+
+
+def judge_held(held: Mapping[str, str]) -> Iterator[Condition]:
+    """`held` has `Workflow.held` by the name of the workflow."""
+    for name, why in sorted(held.items()):
+        cause = f"{name} is held since the upgrade, and gets no runs"
+        remedy = f"{why}. Then deploy it again, and backfill the dates that it has missed"
+        yield Condition("held_workflow", name, cause, remedy)

@@ -49,7 +49,7 @@ def newest_tick(sources: Sequence[TickSource], before: int) -> int | None:
 def end_of_search(
     sources: Sequence[TickSource], tick: int, tz: str, moved: str | None, is_own: bool
 ) -> int | None:
-    """Returns the time before which a strict wait takes the newest tick of the sources. Returns
+    """Returns the time before which a wait takes the newest tick of the sources. Returns
     None for PREVIOUS if they have no tick up to that of the run.
 
     `is_own` is True if the run belongs to the awaited workflow. Raises TemplateError."""

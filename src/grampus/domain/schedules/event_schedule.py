@@ -16,11 +16,11 @@ from typing import Any, Literal
 from msgspec import Struct
 
 from grampus.domain.scalars.stored_reason import storable_reason
+from grampus.domain.schedules.defaults import overlap_of
 from grampus.domain.schedules.event_request import EventRequest
 from grampus.domain.schedules.missing_fields import explain_error
 from grampus.domain.schedules.schedule_params import check_start_template, start_params
-from grampus.domain.schedules.tick_rules import overlap_of
-from grampus.domain.templates.references import STRICT, WARN, TemplateError, refuse, to_text
+from grampus.domain.templates.references import IS_CONDITION, WARN, TemplateError, refuse, to_text
 from grampus.domain.templates.template import evaluate, is_template, tick_scope
 from grampus.domain.workflow import Param, Schedule
 from grampus.errors import InvalidInput, Problem
@@ -97,8 +97,6 @@ def decide_start(
     scope = {"event": event, "tick": tick_scope(at, schedule.tz)}
     scope |= (request or EventRequest()).scope()
     scope[WARN] = refuse
-    if schedule.strict:
-        scope[STRICT] = "parts"
     # An event that fails still holds back its group, and one that is filtered out needs none.
     group, why_no_group = _find_group(schedule.overlap_by, scope)
     try:
@@ -129,7 +127,7 @@ def _find_group(template: str | None, scope: dict[str, Any]) -> tuple[str, str]:
 def _holds(where: str, scope: dict[str, Any]) -> bool:
     """Evaluates the condition `where`. Raises ValueError."""
     try:
-        found = evaluate(where, {**scope, STRICT: "whole"} if STRICT in scope else scope)
+        found = evaluate(where, {**scope, IS_CONDITION: True})
     except (TemplateError, ValueError) as error:
         raise ValueError(f"where: {explain_error(error, where, scope)}") from None
     if not isinstance(found, bool):

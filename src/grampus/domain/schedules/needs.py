@@ -39,8 +39,6 @@ def needs_of_follower(
     period = period_of(schedule, tick)
     if schedule.newest:
         return [_need_of_newest(name, period, find_upstream(name)) for name in schedule.after]
-    if not schedule.tick_rules:
-        return [Need(name, *period) for name in schedule.after]
     return [_need_of_all(name, period, find_upstream(name)) for name in schedule.after]
 
 
@@ -48,7 +46,7 @@ def need_of_period(wait: Wait, period: Period, upstream: Upstream) -> Need:
     """Returns what has to succeed for a wait that needs all ticks of its `period`."""
     assert wait.after is not None
     assert wait.period is not None
-    if wait.tick_rules and not wait.period.startswith(("today", "this_")):
+    if not wait.period.startswith(("today", "this_")):
         return _need_of_all(wait.after, period, upstream)
     return Need(wait.after, *period)
 

@@ -106,7 +106,7 @@ def window_at(sources: Sequence[TickSource], tick: int) -> Window:
     if not fitting:
         return Window(tick, common_zone(sources))
     name, tz, ticks = fitting[0]
-    if ticks.per is not None and ticks.tick_rules and previous_tick(ticks, tick + 1) == tick:
+    if ticks.per is not None and previous_tick(ticks, tick + 1) == tick:
         return Window(tick, tz, next_tick(beginnings_of(ticks.per, ticks.tz), tick), name)
     return Window(tick, tz, previous_tick(ticks, tick), name)
 

@@ -6,7 +6,7 @@ Both parsers of templates use it: `template` for plain references, `jinja` for e
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Literal, NoReturn
+from typing import NoReturn
 
 from msgspec import Struct
 
@@ -35,12 +35,10 @@ EVENT_ADVICE = (
     "only the schedule knows `event`: give its values to params there (`schedule.params`), and use"
     " `params` here"
 )
-#: Key of a scope whose templates have strict conditions (`expressions.strict_conditions`). Its
-#: value says whether the `whole` template is a condition, or only `parts` of it can be.
-STRICT = "strict conditions"
+#: A scope has this key if all of its template is a condition, as `when` is, and not only parts.
+IS_CONDITION = "is a condition"
 #: The key of a scope's function for reporting bad values. In a run, that is `refuse`.
 WARN = "add warning"
-Strictness = Literal["whole", "parts"]
 #: Maximum length of a rendered text, in characters.
 OUTPUT_LIMIT = 1024 * 1024
 

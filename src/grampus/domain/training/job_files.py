@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from grampus.domain.workflow import Task
+
 #: The variable in a task's `env` with the limit for each attempt, in bytes. It is no field of the
 #: task, so that earlier workers still run the job, and leave its files in their folder.
 MAX_KEPT = "_GRAMPUS_MAX_KEPT"
@@ -23,3 +25,8 @@ JOB_TASK = "job"
 def max_kept(env: Mapping[str, str]) -> int:
     text = env.get(MAX_KEPT, "")
     return int(text) if text.isdecimal() else 0
+
+
+def splits_files(task: Task) -> bool:
+    """Only these tasks tend to store the same weights as an artifact or a model too."""
+    return bool(task.mlflow or max_kept(task.env))

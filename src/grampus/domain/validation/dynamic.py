@@ -21,7 +21,7 @@ INSTEAD = {
 }
 _OF_DRIVERS = frozenset((
     "name", "action", "dynamic", "slots", "retry", "max_lost", "env", "group", "requires",
-    "description", "strict",
+    "description",
 ))  # fmt: skip
 
 

@@ -17,7 +17,7 @@ from grampus.ids import is_name
 MAX_SCHEDULES = 100
 #: These were valid names for a schedule before they became fields.
 _LATER_FIELDS = (
-    "strict", "inherits_tz", "paused", "order_only", "postpone", "newest", "tick_rules",
+    "inherits_tz", "paused", "order_only", "postpone", "newest",
 )  # fmt: skip
 #: Names that a schedule cannot have, because they are other paths of the API, or fields of a single
 #: schedule.

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import datetime
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from itertools import chain, islice
 from typing import Any
 
@@ -49,20 +49,16 @@ NAME = "letters, digits and _, not a digit first, at most 64"
 
 
 @few_suggestions()
-def finish(
-    workflow: Workflow,
-    places: Locations | None = None,
-    complete: Callable[[Workflow], Workflow] = lambda workflow: workflow,
-) -> tuple[Workflow, list[Problem]]:
+def finish(workflow: Workflow, places: Locations | None = None) -> tuple[Workflow, list[Problem]]:
     """Returns the canonical form of `workflow`, and its problems. A workflow that is too large, or
     fails `check_large`, is returned without its tasks, and is not checked further.
 
-    `places`: see `check_workflow`. `complete` changes the workflow after its size was checked."""
+    `places`: see `check_workflow`."""
     for check in (check_size, check_large):
         if problems := _located(workflow, check(workflow), places):
             return msgspec.structs.replace(workflow, tasks=()), problems
     with few_suggestions(0):  # Errors of templates are ignored here.
-        done = canonical(complete(workflow))
+        done = canonical(workflow)
     return done, check_workflow(done, places)
 
 

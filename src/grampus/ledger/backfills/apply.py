@@ -43,6 +43,7 @@ from grampus.ledger.backfills.ticks import repaired_by, tick_results
 from grampus.ledger.backfills.waits import why_waits
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.control import retry_run
+from grampus.ledger.runs.apply.held_versions import why_held
 from grampus.ledger.runs.apply.reruns.starting import prepare_rerun
 from grampus.ledger.runs.apply.runs import Part, cancel_run, create_run, find_free_id
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -144,6 +145,8 @@ def _check_start(tx: RunTransaction, command: StartBackfill, others: int) -> Ref
         or is_trial(tx, name, command.version)
     ):
         return Refusal("not-found", f"there is no workflow {name} of version {command.version}")
+    if held := why_held(tx, tx.graph(name, command.version)):
+        return Refusal("conflict", held)
     unfinished = tx.db.value("SELECT count(*) FROM backfill WHERE ended IS NULL")
     if unfinished + others >= MAX_UNFINISHED:
         return Refusal("too-many", f"{unfinished} backfills are not finished: cancel some")

@@ -23,6 +23,7 @@ from grampus.ledger.datasets.commands import (
 )
 from grampus.ledger.datasets.expiry import read_expired
 from grampus.ledger.datasets.partition_sweep import sweep_partitions
+from grampus.ledger.previous_release.earlier_versions import only_warns
 from grampus.ledger.runs.apply.datasets.partition_commits import go_back
 from grampus.ledger.runs.apply.datasets.publishing import drop_failed_drafts
 from grampus.ledger.runs.apply.datasets.undoing import update_undone
@@ -48,7 +49,6 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of,
     why_read_only,
 )
-from grampus.ledger.runs.earlier_versions import is_run_guarded
 from grampus.ledger.runs.partition_rows import as_json, read_shape
 from grampus.ledger.succeeded_ticks.tick_links import outdate_users_of_reloads
 
@@ -207,7 +207,7 @@ def _refuse_during_turn(
         text = f"an atomic run can't change dataset {name} through the client, because that would"
         return Refusal("conflict", f"{text} stay if the run fails. Give the task `writes` instead")
     holders = [run for run in other_holders(tx.db, sender, name) if find_atomic(tx.db, run)]
-    holders += [x for x in _find_disturbed(tx, name, sender, parts) if is_run_guarded(tx.db, x)]
+    holders += [x for x in _find_disturbed(tx, name, sender, parts) if not only_warns(tx.db, x)]
     if holders:
         text = f"run {holders[0]} hasn't finished writing dataset {name}. Try again when it has, or"
         return Refusal("conflict", f"{text} cancel it: grampus run cancel {holders[0]}")

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from grampus.domain.run import RunState
 from grampus.ledger.backfills.queries import find_backfills
-from grampus.ledger.following.strict_waits import look_at_wait
+from grampus.ledger.following.waits import look_at_wait
 from grampus.ledger.runs.queries.gate import find_active, read_gate, schedule_of_alone
 from grampus.ledger.runs.queries.lending import waits_for_own_workflow
 from grampus.ledger.runs.queries.queries import RunQueries

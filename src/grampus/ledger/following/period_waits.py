@@ -14,7 +14,6 @@ from grampus.domain.schedules.needs import Need
 from grampus.domain.schedules.periods import QUARTER, Span, clock_reading, spans_of
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.schedules.tick_names import describe_tick
-from grampus.domain.schedules.tick_rules import waits_for_all
 from grampus.domain.workflow import Workflow
 from grampus.ledger.dates.period_runs import ACTIVE, DONE, UNDONE
 from grampus.ledger.following.awaited import Awaited
@@ -72,7 +71,7 @@ class PeriodWait:
             if one.outcome != "done":
                 return one._replace(need=self._need(is_done=False))
             found = found if found.reason else one
-        if waits_for_all(self._wait.wait):
+        if not self._wait.wait.newest:
             return (self._look_at_others() or found)._replace(need=self._need(is_done=False))
         return found._replace(need=self._need(is_done=True))
 

@@ -71,7 +71,7 @@ def _periods_that_need(
     periods = [period]
     sql = "SELECT max(tick) FROM data WHERE name = ? AND tick < ?"
     before = queries.database.value(sql, (name, tick)) or tick - 1
-    for _ in range(_MAX_PERIODS if schedule.tick_rules else 0):
+    for _ in range(_MAX_PERIODS):
         period = period_of(schedule, period.begin - 1)
         need = read_follower_needs(queries, schedule, period.begin)[schedule.after.index(name)]
         if need.last <= before:

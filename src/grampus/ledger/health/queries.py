@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from itertools import takewhile
+
+import msgspec
 
 from grampus.consensus.members import Members
 from grampus.domain.health.condition import Condition
@@ -120,10 +122,13 @@ def read_bucket_problems(queries: RunQueries) -> dict[str, str]:
     return {server: reported_problem(queries, server)[0] for server in servers}
 
 
-def read_unguarded(queries: RunQueries) -> list[str]:
-    """Returns the workflows that haven't been published since the upgrade."""
-    sql = """
-    SELECT name FROM earlier_version e CROSS JOIN workflow w USING (name)
-    WHERE NOT w.deleted AND w.version BETWEEN 1 AND e.version ORDER BY name
-    """
-    return [name for (name,) in queries.database.query(sql)]
+def read_held(queries: RunQueries, among: Collection[str] | None) -> dict[str, str]:
+    """Returns why the newest version is held, for those of these workflows, or of all, whose is."""
+    only = "1" if among is None else "w.name IN (SELECT value FROM json_each(?))"
+    rows = queries.database.query(
+        "SELECT w.name, CAST(v.content AS TEXT) ->> 'held'"
+        " FROM workflow w JOIN workflow_version v USING (name, version)"
+        f" WHERE NOT w.deleted AND {only} AND instr(v.content, CAST('\"held\":' AS BLOB))",
+        () if among is None else (msgspec.json.encode(sorted(among)).decode(),),
+    )
+    return {name: why for name, why in rows if why}

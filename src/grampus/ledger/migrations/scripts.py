@@ -10,7 +10,10 @@ from __future__ import annotations
 from functools import cache
 from pathlib import Path
 
+from grampus.ledger.apply_versions import CONVERTED_VERSION
+from grampus.ledger.migrations.stored_definitions import convert_stored_definitions
 from grampus.storage.sqlite import Database, Migration, migrate
+from grampus.storage.sqlite.migrations import schema_version
 
 
 @cache
@@ -31,4 +34,7 @@ def migrations(to: int) -> tuple[Migration, ...]:
 
 def migrate_schema(database: Database, to: int) -> None:
     """Runs the missing scripts up to apply version `to`. Call it within a transaction."""
+    if schema_version(database) < CONVERTED_VERSION <= to:
+        migrate(database, migrations(to), CONVERTED_VERSION - 1)
+        convert_stored_definitions(database)
     migrate(database, migrations(to), to)

@@ -9,8 +9,9 @@ from grampus.domain.datasets.formats import (
     NEW_FORMAT_HASH,
 )
 from grampus.domain.datasets.records import is_records
-from grampus.domain.definition.feature_versions import COMPRESSION_VERSION, PARTITION_VERSION
 from grampus.storage.sqlite import Database
+
+_COMPRESSION, _PARTITIONS = 12, 13
 
 
 def has_new_format(db: Database, names: Iterable[str]) -> bool:
@@ -27,5 +28,5 @@ def needed_by_datasets(db: Database, names: Collection[str]) -> int:
     """Returns the apply version that a worker has to know for these datasets, or 0."""
     sql = "SELECT 1 FROM partitioned_version WHERE name = ? LIMIT 1"
     if any(db.one(sql, (name,)) for name in names):
-        return PARTITION_VERSION
-    return COMPRESSION_VERSION if has_new_format(db, names) else 0
+        return _PARTITIONS
+    return _COMPRESSION if has_new_format(db, names) else 0

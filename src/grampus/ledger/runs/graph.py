@@ -14,16 +14,7 @@ from grampus.domain.datasets.latest import (
     with_plain_names,
     written_as_latest,
 )
-from grampus.domain.datasets.options import has_read_options, has_write_options, partly_written
-from grampus.domain.definition.feature_versions import (
-    DATA_OPTION_VERSION,
-    DATA_RULES_VERSION,
-    DATASET_VERSION,
-    LATEST_VERSION,
-    PARTIAL_VERSION,
-    PARTITION_VERSION,
-    PERIOD_VERSION,
-)
+from grampus.domain.datasets.options import partly_written
 from grampus.domain.definition.polling import poll_interval
 from grampus.domain.definition.requirements import environment_key
 from grampus.domain.flow.dataset_order import Usage, find_ancestors
@@ -38,6 +29,7 @@ from grampus.domain.flow.loop_params import find_loop_params
 from grampus.domain.flow.rules import FlowRules, has_rules, needs_decision
 from grampus.domain.resources.booking import is_booked
 from grampus.domain.resources.needs import Needs, needs_of
+from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.secrets.secret import SecretNames
 from grampus.domain.training.engines import for_helper
 from grampus.domain.training.gangs import member_index
@@ -46,11 +38,8 @@ from grampus.domain.workflow import (
     Approve,
     Notebook,
     PoolClaim,
-    Python,
-    Schedule,
     Score,
     Serve,
-    Shell,
     StartWorkflow,
     Task,
     Workflow,
@@ -67,7 +56,7 @@ class Graph:
         self,
         workflow: Workflow,
         secret_names: Callable[[Task], SecretNames],
-        needed_definitions: Callable[[Task, bool], int],
+        needed_definitions: Callable[[Task], int],
         version: int = 0,
         used_outputs: Callable[[Task], Iterable[str]] = lambda task: (),
         uses_covered: Callable[[Workflow], bool] = lambda workflow: False,
@@ -91,8 +80,7 @@ class Graph:
         self.is_airflow = any(task.airflow for task in workflow.tasks)
         self.is_dynamic = any(task.dynamic for task in workflow.tasks)
         self.has_datasets = any(task.reads or task.writes for task in workflow.tasks)
-        self._has_latest = self.has_datasets and any(map(has_latest, workflow.tasks))
-        if self._has_latest:
+        if self.has_datasets and any(map(has_latest, workflow.tasks)):
             self.tasks = tuple(map(with_plain_names, workflow.tasks))
         #: Indexes of the tasks that only `StartBooked` starts, and of those with several members.
         self.booked = frozenset(i for i, task in enumerate(workflow.tasks) if is_booked(task))
@@ -174,9 +162,6 @@ class Graph:
         self._used_outputs = used_outputs
         self._uses_covered = uses_covered
         self._inputs: dict[int, tuple[int, ...]] = {}
-        self._has_data_options = any(t.cache or t.keep is not None for t in workflow.tasks)
-        #: Names of the tasks whose workers must report partial outputs (`domain.strict_rules`).
-        self._partial = frozenset(t.cleanup for t in workflow.tasks if t.cleanup and t.strict)
         self._needs = {i: needs_of(task) for i, task in enumerate(self.tasks) if is_booked(task)}
         #: Needs of each endpoint, by the index of its task.
         self.endpoints: dict[int, EndpointNeeds] = {
@@ -213,11 +198,8 @@ class Graph:
     @cached_property
     def runs_alone(self) -> bool:
         """Two runs at once would both load from the same `tick.covered`."""
-        return any(each.tick_rules for each in self._schedules) and self.uses_covered
-
-    @property
-    def _schedules(self) -> list[Schedule]:
-        return list(filter(None, (self.workflow.schedule, *self.workflow.schedules.values())))
+        has_ticks = any(each.event is None for each in schedules_of(self.workflow).values())
+        return has_ticks and not self.workflow.airflow_rules and self.uses_covered
 
     @cached_property
     def can_read_covered(self) -> bool:
@@ -240,15 +222,10 @@ class Graph:
     def usages(self) -> dict[int, Usage]:
         """The datasets of the tasks that have any, by index."""
         return {
-            i: Usage(tuple(sorted(task.reads.keys() - self._unordered(i))), tuple(task.writes))
+            i: Usage(tuple(sorted(task.reads)), tuple(task.writes))
             for i, task in enumerate(self.tasks)
             if task.reads or task.writes
         }
-
-    def _unordered(self, index: int) -> set[str]:
-        """A definition from the earlier data rules keeps its edges, because its runs count them:
-        its readers of `NAME@latest` don't wait for the run's writers."""
-        return set() if self.workflow.data_rules else self.latest_of(index)
 
     @cached_property
     def _partly_written(self) -> dict[int, list[str]]:
@@ -361,36 +338,8 @@ class Graph:
         index = task_index(index)
         known = self._definitions.get(index)
         if known is None:
-            task = self.tasks[index]
-            known = self._needed_definitions(task, self.is_ruled)
-            if task.name in self._partial and isinstance(task.action, Shell | Python):
-                known = max(known, PARTIAL_VERSION)
-            if self._has_data_options and isinstance(task.action, Python):
-                known = max(known, DATA_OPTION_VERSION)
-            if self.has_datasets and isinstance(task.action, Python):
-                known = max(known, LATEST_VERSION if self._has_latest else DATASET_VERSION)
-                if self._has_dataset_options:
-                    known = max(known, PARTITION_VERSION)
-            if self._has_engines and isinstance(task.action, Python):  # It imports their module.
-                known = max(known, PARTITION_VERSION)
-            if self.workflow.data_rules:
-                known = max(known, DATA_RULES_VERSION)
-            if self._has_periods:
-                known = max(known, PERIOD_VERSION)
-            self._definitions[index] = known
+            known = self._definitions[index] = self._needed_definitions(self.tasks[index])
         return known
-
-    @cached_property
-    def _has_periods(self) -> bool:
-        return any(each.per and each.tick_rules for each in self._schedules)
-
-    @cached_property
-    def _has_engines(self) -> bool:
-        return any(task.engine for task in self.tasks)
-
-    @cached_property
-    def _has_dataset_options(self) -> bool:
-        return any(has_read_options(task) or has_write_options(task) for task in self.tasks)
 
     def inputs_of(self, index: int) -> tuple[int, ...]:
         """Returns the tasks whose outputs a task uses."""

@@ -35,10 +35,20 @@ def read_needed_dates(
     db: Database, find_graph: FindGraph, name: str, schedule: Schedule
 ) -> TickUse:
     """Returns the use whose dates queue and catch up, unless the schedule says otherwise."""
-    if not (schedule.tick_rules and is_planned(schedule)):
+    if not is_planned(schedule) or _is_dag(db, find_graph, workflow_of(name)):
         return NO_USE
     use = read_tick_use(db, find_graph, name)
     return use if use.needs_its_dates else NO_USE
+
+
+def _is_dag(db: Database, find_graph: FindGraph, workflow: str) -> bool:
+    graph = _newest(db, find_graph, workflow)
+    return graph is not None and graph.workflow.airflow_rules != 0
+
+
+def _newest(db: Database, find_graph: FindGraph, workflow: str) -> Graph | None:
+    version = db.value("SELECT version FROM workflow WHERE name = ? AND deleted = 0", (workflow,))
+    return None if version is None else find_graph(workflow, version)
 
 
 class _Uses:
@@ -51,18 +61,13 @@ class _Uses:
     def of(self, name: str) -> TickUse:
         if name not in self._known:
             self._known[name] = TickUse()
-            graph = self._newest(workflow_of(name))
+            graph = _newest(self._db, self._find_graph, workflow_of(name))
             if graph is not None:
                 schedules = schedules_of(graph.workflow)
                 own = [schedules[name]] if name in schedules else schedules.values()
                 uses = [*self._of_tasks(graph), *(x for s in own for x in self._of_schedule(s))]
                 self._known[name] = combine(uses)
         return self._known[name]
-
-    def _newest(self, workflow: str) -> Graph | None:
-        sql = "SELECT version FROM workflow WHERE name = ? AND deleted = 0"
-        version = self._db.value(sql, (workflow,))
-        return None if version is None else self._find_graph(workflow, version)
 
     def _of_schedule(self, schedule: Schedule) -> Iterator[TickUse]:
         yield use_in(schedule.params)
@@ -83,7 +88,7 @@ class _Uses:
                         yield EVERY_TICK
                 elif isinstance(action, StartWorkflow) and action.name not in names:
                     names.add(action.name)
-                    graphs += filter(None, [self._newest(action.name)])
+                    graphs += filter(None, [_newest(self._db, self._find_graph, action.name)])
 
     def _of_own_tasks(self, graph: Graph) -> TickUse:
         if graph not in _own_uses:

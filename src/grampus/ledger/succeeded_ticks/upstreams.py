@@ -34,7 +34,7 @@ def read_done(queries: RunQueries, schedule: Schedule, need: Need, planned: set[
     """Returns those of the `planned` ticks that have succeeded, or that another makes up for."""
     sql = "SELECT tick FROM data WHERE name = ? AND tick BETWEEN ? AND ?"
     done = planned & {tick for (tick,) in queries.database.query(sql, need)}
-    if schedule.tick_rules and (workflow := newest_version(queries, need.name)):
+    if workflow := newest_version(queries, need.name):
         history = TickHistory(queries, workflow, "")
         # Most of a period that is under way lies in the future, and needs no look.
         reached = max(history.newest_success(), history.newest_outcome())

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from grampus.domain.schedules.defaults import overlap_of
 from grampus.domain.schedules.schedule_names import find_schedule, workflow_of
-from grampus.domain.schedules.tick_rules import overlap_of
 from grampus.domain.workflow import Schedule, ScheduleOverlap
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.overlap import BY_OVERLAP

@@ -9,7 +9,6 @@ from collections import Counter, deque
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from grampus.domain.definition.feature_versions import PROCESS_VERSION
 from grampus.domain.flow.elements import element_index, element_number, task_index
 from grampus.scheduler.core.inputs import LiveAttempt, ReadyTask
 
@@ -57,8 +56,6 @@ class InputLocations:
     def _follow(self, task: ReadyTask) -> int | None:
         """Returns the session of the step before this one. A process takes one step at a time, so
         only the first that asks follows it, and a fan-out still spreads over the workers."""
-        if task.definitions < PROCESS_VERSION:
-            return None  # It can't have `reuse: run`.
         step = task.run, task.index
         if step not in self._followed and (sessions := self._processes.get(task.run)):
             self._followed[step] = sessions.pop()

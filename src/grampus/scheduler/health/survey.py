@@ -14,11 +14,7 @@ from grampus.domain.health.crowding import judge_open_keys, judge_usage, usage_o
 from grampus.domain.health.damage import judge_damage
 from grampus.domain.health.settings import judge_look_ups, judge_settings
 from grampus.ledger.access.scopes import list_with_all_keys
-from grampus.ledger.datasets.earlier_workflows import (
-    join_conditions,
-    judge_earlier,
-    list_earlier_users,
-)
+from grampus.ledger.apply_versions import CONVERTED_VERSION
 from grampus.ledger.health import queries
 from grampus.ledger.health.usage import read_usage
 from grampus.ledger.notes.rights_queries import list_published_in_homes
@@ -29,9 +25,9 @@ from grampus.ledger.runs.events import (
     WorkflowApplied,
     WorkflowDeleted,
 )
+from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.services.queries.exposure import list_exposed
-from grampus.ledger.tick_windows.earlier_ticks import judge_earlier_ticks, list_earlier_schedules
 from grampus.protocol.visits import MAX_COMMANDS
 from grampus.scheduler.core.placement.failing_workers import judge_failing
 from grampus.scheduler.core.scheduler import Scheduler
@@ -46,13 +42,13 @@ class Survey:
     def __init__(self, reads: RunReaders, clock: Clock, workers: WorkerConnections) -> None:
         self._query, self._clock, self._workers = reads.query_with_retries, clock, workers
         self._dates = UnfinishedDates(reads, clock)
-        self._may_have_silent = self._may_have_open_keys = self._may_have_unguarded = True
+        self._may_have_silent = self._may_have_open_keys = True
         #: The schedules that may be skipping ticks. None stands for all.
         self._schedules: set[str] | None = None
         #: The published workflows that run a private notebook. None stands for any.
         self._in_homes: list[str] | None = None
-        #: The conditions of workflows from the earlier data rules. None before the raise.
-        self._earlier: dict[str, Condition] | None = None
+        #: Why each held workflow is held. None before the raise.
+        self._held: dict[str, str] | None = None
         #: The workflows that were published or deleted since the last look at those.
         self._republished: set[str] = set()
         #: Since when each group has been without a worker for its work, in ms since boot.
@@ -88,8 +84,7 @@ class Survey:
             *rules.judge_bucket(await self._query(queries.read_bucket_problems)),
             *(each for usage in await self._query(read_usage) for each in judge_usage(usage)),
             *await self._find_open_keys(),
-            *await self._find_earlier_rules(),
-            *await self._find_unguarded(),
+            *await self._find_held(),
         ]
 
     async def _find_open_keys(self) -> list[Condition]:
@@ -99,29 +94,17 @@ class Survey:
         self._may_have_open_keys = bool(workflows)
         return list(judge_open_keys(workflows))
 
-    async def _find_unguarded(self) -> list[Condition]:
-        if not self._may_have_unguarded:
-            return []
-        workflows = await self._query(queries.read_unguarded)
-        self._may_have_unguarded = bool(workflows)
-        return list(rules.judge_unguarded(workflows))
-
-    async def _find_earlier_rules(self) -> list[Condition]:
-        """A rollback can bring such a workflow back."""
+    async def _find_held(self) -> list[Condition]:
+        """A rollback can bring such a version back."""
         changed, self._republished = self._republished, set()
-        found = {name: x for name, x in (self._earlier or {}).items() if name not in changed}
-        if changed or self._earlier is None:
-            among = None if self._earlier is None else sorted(changed)
-            names = await self._query(list_earlier_users, among)
-            for name in await self._query(list_earlier_schedules, among):
-                if condition := await self._query(judge_earlier_ticks, name):
-                    found[name] = condition
-            for name in names:  # One at a time, because each may have to render templates.
-                of_data = await self._query(judge_earlier, name)
-                if condition := join_conditions(of_data, found.get(name)):
-                    found[name] = condition
-        self._earlier = found
-        return list(found.values())
+        if self._held is None:
+            if not await self._query(RunQueries.has_version, CONVERTED_VERSION):
+                return []
+            self._held = await self._query(queries.read_held, None)
+        elif changed:
+            kept = {name: why for name, why in self._held.items() if name not in changed}
+            self._held = kept | await self._query(queries.read_held, changed)
+        return list(rules.judge_held(self._held))
 
     async def _find_silent(self) -> list[Condition]:
         if not (self._may_have_silent or self.silent):

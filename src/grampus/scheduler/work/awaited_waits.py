@@ -11,7 +11,7 @@ from grampus.domain.schedules.needs import Need
 from grampus.domain.schedules.tick_names import describe_tick
 from grampus.domain.schedules.window import tick_sources
 from grampus.ledger.following.awaited import Awaited
-from grampus.ledger.following.strict_waits import look_at_wait
+from grampus.ledger.following.waits import look_at_wait
 from grampus.ledger.links.commands import FoundLink, LinkWait
 from grampus.ledger.links.queries import first_outdated, has_links, read_outdated
 from grampus.ledger.runs.flow_commands import WaitDecision

@@ -395,7 +395,7 @@ class WorkDriver:
         }
         return Scope(
             work.run, work.workflow, work.version, msgspec.Raw(work.params), work.tick, work.tz,
-            work.states, outputs | tagged, work.tick_start, work.task.strict, outlined,
+            work.states, outputs | tagged, work.tick_start, outlined,
             tuple(tagged), tick_covered=work.tick_covered,
         )  # fmt: skip
 

@@ -20,6 +20,8 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.domain.datasets.versions import GivenDataset
+from grampus.domain.definition.held import describe_hold
+from grampus.domain.definition.previous_release import task_with_marks
 from grampus.domain.flow.calls import input_name
 from grampus.domain.flow.elements import (
     FIRST_ELEMENT,
@@ -35,7 +37,7 @@ from grampus.domain.schedules.window import Window
 from grampus.domain.secrets.secret import SecretNames
 from grampus.domain.templates.references import References
 from grampus.domain.training.engines import ENGINE_SECRET
-from grampus.domain.training.job_files import max_kept
+from grampus.domain.training.job_files import max_kept, splits_files
 from grampus.domain.values.columns import MAX_SPLIT_ELEMENTS
 from grampus.domain.values.export import is_export
 from grampus.domain.workbench import is_interpreter, setup_in
@@ -54,6 +56,7 @@ from grampus.errors import SecretMissing, TooLarge, VaultLocked
 from grampus.ids import content_hash
 from grampus.ledger.access.queries import has_users, hides_data_by_default
 from grampus.ledger.airflow.queries import read_position
+from grampus.ledger.apply_versions import CONVERTED_VERSION
 from grampus.ledger.bookings.queries import read_membership
 from grampus.ledger.bucket.queries import read_setting
 from grampus.ledger.calls.queries import CallArguments, read_arguments
@@ -65,7 +68,6 @@ from grampus.ledger.outputs.exports import export_inputs
 from grampus.ledger.runs.airflow_waits import current_task
 from grampus.ledger.runs.apply.rows.partial_rows import passes_exception
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.large_inputs import splits_files
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import read_covered, read_window
 from grampus.ledger.runs.queries.work.arguments import large_params, passed_inputs, passed_names
@@ -220,7 +222,7 @@ class AssignmentBuilder:
         run = self._run(order.run)
         if run is None:
             return None
-        secrets, refusal = dict[str, str](), ""
+        secrets, refusal = dict[str, str](), describe_hold(run.graph.workflow)
         if (used := run.graph.secrets_of(order.index)).names:
             if used.for_notes and has_users(self._queries):
                 chosen = setup_in(run.params).scopes if is_interpreter(run.workflow) else {}
@@ -364,6 +366,10 @@ class AssignmentBuilder:
             database, salt = self._queries.database, self._contexts.cache_salt(run.workflow)
             offer = make_offer(database, assign.invocation, run.is_trial, salt, self._now())
             assign = replace(assign, invocation=replace(assign.invocation, cache=offer))
+        worker = self._registrations().get(order.session)
+        if worker is not None and worker.definitions < CONVERTED_VERSION:
+            marked = task_with_marks(spec)
+            assign = replace(assign, invocation=replace(assign.invocation, spec=marked))
         return self._with_booking(assign, order, run) if run.graph.booked else assign
 
     def _splits_columns(self, task: Task, index: int) -> bool:

@@ -28,7 +28,6 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of,
     why_read_only,
 )
-from grampus.ledger.runs.earlier_versions import is_run_guarded
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import (
     MANY_PARTITIONS,
@@ -82,8 +81,6 @@ def may_get_many(queries: RunQueries, graph: Graph, run: str, index: int) -> boo
                 return True
             if use.is_write and not use.replaces and len(selectors) > 1:
                 return True  # Each partition can have many layers.
-            if not (use.is_write or graph.workflow.data_rules):
-                return True  # `refuse_at_start` may have to render templates.
     return False
 
 
@@ -178,7 +175,7 @@ def _why_misspelled(
     if stored is None or not use.allows_missing:
         return ""
     missing = select(selectors, [each.name for each in stored])[1][:_MAX_RESPELLED]
-    if not (missing and is_run_guarded(db, run)):
+    if not missing:
         return ""
     from grampus.domain.datasets.spellings import describe_misspelled, other_spellings
 

@@ -12,9 +12,9 @@ from msgspec import msgpack
 from msgspec.structs import replace
 
 from grampus.domain.run import OUTPUT_NOT_KEPT, AttemptState
+from grampus.domain.training.job_files import splits_files
 from grampus.domain.training.outcome import KeptFiles
 from grampus.domain.training.unlisted_files import CURE, MAX_UNLISTED_BYTES, OVER_LIMIT
-from grampus.ledger.runs.large_inputs import splits_files
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.protocol import Report
 

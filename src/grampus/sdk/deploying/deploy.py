@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from grampus.domain.definition.previous_release import with_marks
 from grampus.domain.validation.locations import with_location
 from grampus.errors import (
     MAX_PROBLEMS,
@@ -162,7 +163,11 @@ def _send(
         raise with_outcome(InvalidInput(code.errors), NOTHING)
     server.store_bundles(each for each in loaded if each.workflow.bundle not in stored)
     items = [
-        {"definition": msgspec.Raw(x.workflow.content()), "replicas": x.replicas, "file": file}
+        {
+            "definition": msgspec.Raw(with_marks(x.workflow.content())),
+            "replicas": x.replicas,
+            "file": file,
+        }
         for x, file in zip(loaded, files, strict=True)
     ]
     body = encode_json({**options, "items": items})

@@ -71,7 +71,6 @@ def scheduled_note_workflow(
         params=tuple(_param(key, value) for key, value in params.items()),
         schedule=Schedule(cron, tz=tz or Schedule().tz),
         description=f"Runs the note {path}",
-        data_rules=3,
     )
     return _checked(workflow, path)
 

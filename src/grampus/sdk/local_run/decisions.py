@@ -126,5 +126,5 @@ class LocalDecisions:
         window = self._window
         return Scope(
             self._run, self._workflow.name, 0, self._params, window.end, window.tz, states,
-            outputs, window.start, task.strict, tuple(outlined), tick_covered=window.begin,
+            outputs, window.start, tuple(outlined), tick_covered=window.begin,
         )  # fmt: skip

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from grampus.domain.model_from_run import choose_files, left_out_names
 from grampus.domain.task_setup import NOT_AN_AUTHOR, TAKEN_OVER, TaskSetup, describe_task
 from grampus.domain.training.gang_files import UNMATCHED
-from grampus.domain.workflow import Task
+from grampus.domain.workflow import read_task
 from grampus.errors import Forbidden, Refused, ServerUnreachable, UsageError
 from grampus.http_client.connections import ExchangeFailed
 from grampus.http_client.transport import DOWNLOAD_TIMEOUT_S, Transport
@@ -120,7 +120,7 @@ def _read_setup(
         _download(transport, address, {"part": "code"}, folder / "code.zip")
         return bundle_files(folder / "code.zip", folder / "code")
 
-    return describe_task(title, msgspec.json.decode(spec, type=Task), resolutions), read_bundle
+    return describe_task(title, read_task(spec), resolutions), read_bundle
 
 
 def _own_files() -> LazyFiles:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from grampus import ids
+from grampus.domain.definition.previous_release import with_marks
 from grampus.errors import NotFound, OutcomeUnknown, UsageError
 from grampus.http_client.transport import time_to_check
 from grampus.sdk.answers import Run, Started, Submitted
@@ -246,7 +247,7 @@ class StartOperations(WorkflowOperations, RunOperations):
         from grampus.sdk.publishing.final_form import final_form
 
         self._store_bundle(loaded)
-        return final_form(self._transport, loaded).workflow.content()
+        return with_marks(final_form(self._transport, loaded).workflow.content())
 
     def _submit(self, path: str, body: dict[str, Any], key: str | None, work: int = 0) -> Started:
         id = ids.run_id(os.urandom(8)) if key is None else ids.run_id_of_key(key)

@@ -12,6 +12,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus import ids
+from grampus.domain.definition.previous_release import with_marks
 from grampus.domain.definition.version import OLDEST_DEFINITIONS
 from grampus.domain.required_version import describe_new_features, required_apply_version
 from grampus.domain.workflow import Workflow
@@ -114,7 +115,10 @@ class Server:
     def apply_all(self, loaded: Sequence[Loaded], *, dry_run: bool) -> list[Applied]:
         """Publishes all definitions or none."""
         items = [
-            {"definition": msgspec.Raw(each.workflow.content()), "replicas": each.replicas}
+            {
+                "definition": msgspec.Raw(with_marks(each.workflow.content())),
+                "replicas": each.replicas,
+            }
             | self.project_file(each)
             for each in loaded
         ]
@@ -126,7 +130,7 @@ class Server:
 
     def apply_one(self, loaded: Loaded) -> Applied:
         path = "/workflows"
-        definition = loaded.workflow.content()
+        definition = with_marks(loaded.workflow.content())
         body: dict[str, Any] = {"definition": msgspec.Raw(definition), **self.project_file(loaded)}
         if loaded.workflow.service is not None:
             path, body["replicas"] = "/services", loaded.replicas

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterator, Mapping
 
 from grampus.domain.flow.used_ticks import use_in, use_in_definition
-from grampus.domain.schedules.tick_rules import overlap_of
+from grampus.domain.schedules.defaults import overlap_of
 from grampus.domain.schedules.tick_use import combine
 from grampus.domain.workflow import Schedule, Workflow
 from grampus.sdk.notices import WarningNote

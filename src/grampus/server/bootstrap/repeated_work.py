@@ -9,8 +9,8 @@ from pathlib import Path
 from msgspec import Struct
 
 from grampus.domain.access.visible import ALL_NAMES
+from grampus.domain.schedules.defaults import missed_of
 from grampus.domain.schedules.schedule import is_planned, next_tick, ticks_between
-from grampus.domain.schedules.tick_rules import missed_of
 from grampus.ledger.access.queries import read_table
 from grampus.ledger.commands import encode_command
 from grampus.ledger.datasets.queries import list_datasets

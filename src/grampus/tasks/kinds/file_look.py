@@ -1,6 +1,6 @@
 """Checks once whether a file, a folder or the matches of a pattern exist and are complete.
 
-It is also a program, `python -I -S file_look.py PATH SEEN [strict]`, which writes its result as the
+It is also a program, `python -I -S file_look.py PATH SEEN`, which writes its result as the
 runner does. A `wait` task may run it thousands of times, so it imports almost nothing: one check
 takes a tenth of the processor time of the runner. Importing `json` alone would double that.
 """
@@ -21,13 +21,13 @@ class _Incomplete(Exception):
     """Its arguments are the name of the exception that the attempt reports, and the text."""
 
 
-def look(path: str, seen: str, strict: bool) -> tuple[str, str, str | list[str]]:
+def look(path: str, seen: str) -> tuple[str, str, str | list[str]]:
     """Returns the name of an exception, its text, and the output of the task. The first two are ""
     if nothing has changed since the last check, whose text is `seen`. `wait.path_in` parses these
-    texts. Without `strict` (`Wait.strict`), only the size of `path` itself counts."""
+    texts."""
     try:
-        output = _matches(path) if strict and _is_pattern(path) else path
-        content = _describe(path, output) if strict else f"{os.stat(path).st_size:,} bytes"
+        output = _matches(path) if _is_pattern(path) else path
+        content = _describe(path, output)
     except _Incomplete as error:
         return error.args[0], error.args[1], path
     except FileNotFoundError as error:
@@ -114,8 +114,8 @@ def _escape(char: str) -> str:
     return "".join(f"\\u{units[at : at + 4]}" for at in range(0, len(units), 4))
 
 
-def main(path: str, seen: str, strict: str = "") -> int:
-    exception, text, output = look(path, seen, bool(strict))
+def main(path: str, seen: str) -> int:
+    exception, text, output = look(path, seen)
     code = 1 if exception in FAILURES else NOT_YET_EXIT if exception else 0
     if exception:
         names = f'["{exception}", "{"OSError" if code == 1 else "NotYet"}", "Exception"]'

@@ -24,17 +24,16 @@ class StillGrows(NotYet):
     """The file is there, and may still grow."""
 
 
-def argv(path: str, seen: str, strict: bool = False) -> list[str]:
+def argv(path: str, seen: str) -> list[str]:
     """Returns the command that checks once. `seen`: the text of the last check, or ""."""
-    command = [sys.executable, "-I", "-S", kept(file_look.__file__), _absolute(path), seen]
-    return [*command, "strict"] if strict else command
+    return [sys.executable, "-I", "-S", kept(file_look.__file__), _absolute(path), seen]
 
 
 def run(action: Wait, scope: Mapping[str, Any], seen: str) -> str | list[str]:
     """Returns the path of the file or folder, or the matches of a pattern. Raises NotYet if they
     are not there, or may still grow."""
     path = _absolute(render(action.file or "", scope, quote=False))
-    exception, text, output = file_look.look(path, seen, action.strict)
+    exception, text, output = file_look.look(path, seen)
     if exception in file_look.FAILURES:
         raise TaskFailure(text)
     if exception:

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any
 
 from grampus.domain.definition.workflow_module import WORKFLOW_MODULE
-from grampus.domain.templates.references import STRICT, WARN, refuse
+from grampus.domain.templates.references import WARN, refuse
 from grampus.domain.templates.template import is_template, may_contain
 from grampus.domain.workflow import Python, Score, Shell
 from grampus.tasks.cache.hints import WATCHED
@@ -93,8 +93,6 @@ class Host:
             states=spec.states,
         )
         scope[WARN] = refuse
-        if spec.task.strict:
-            scope[STRICT] = "parts"
         return scope
 
     @contextmanager

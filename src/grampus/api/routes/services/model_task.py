@@ -24,7 +24,7 @@ from grampus.domain.task_setup import (
     TaskSetup,
     describe_task,
 )
-from grampus.domain.workflow import Task
+from grampus.domain.workflow import read_task
 from grampus.errors import NotFound, Refused
 from grampus.experiments.messages import MakingTask
 from grampus.ledger.packages.queries import list_resolutions
@@ -63,7 +63,7 @@ async def write_task(backend: Backend, task: ModelTask, folder: Path) -> None:
     if invocation is None or task.is_taken_over:
         setup = TaskSetup(title, obstacle=TAKEN_OVER)
     else:
-        declared = msgspec.json.decode(invocation.spec, type=Task)
+        declared = read_task(invocation.spec)
         setup = describe_task(title, declared, found.resolutions)
         # The model's readers get its modules, so a viewer must not publish them this way.
         if caller.workflow != found.workflow and not caller.may(Role.AUTHOR, found.workflow):

@@ -37,9 +37,9 @@ from grampus.api.schemas.workflows.schedules import (
     UpcomingTick,
     UpcomingTicks,
 )
+from grampus.domain.schedules.defaults import missed_of, overlap_of
 from grampus.domain.schedules.schedule import next_tick
 from grampus.domain.schedules.schedule_names import no_schedule, workflow_of
-from grampus.domain.schedules.tick_rules import missed_of, overlap_of
 from grampus.domain.schedules.words import describe_schedule
 from grampus.domain.workflow import Schedule
 from grampus.errors import InvalidInput, NotFound, Problem
@@ -85,7 +85,7 @@ def _find_next(view: ScheduleView) -> int | None:
 
 def _as_shown(view: ScheduleView) -> Schedule:
     """Fills in the defaults that a client can't know, because they depend on the tasks."""
-    schedule = msgspec.structs.replace(view.schedule, tick_rules=False)
+    schedule = view.schedule
     if view.dates is None:
         return schedule
     overlap, missed = overlap_of(schedule, is_date=True), missed_of(schedule, is_date=True)

@@ -30,16 +30,15 @@ from grampus.domain.templates.expressions.strict_conditions import OPERATORS, ma
 from grampus.domain.templates.references import (
     EVENT,
     EVENT_ADVICE,
+    IS_CONDITION,
     ITEM,
     LITERAL,
     NO_FILE,
     ROOTS,
     SECRET_ROOTS,
-    STRICT,
     WARN,
     References,
     ReferenceSets,
-    Strictness,
     TemplateError,
 )
 from grampus.domain.templates.shell_quoting import ShellText, UnquotableError
@@ -345,36 +344,35 @@ def _walk_output(node: nodes.Output, shell: ShellText) -> None:
             node.nodes[index] = _filtered(child, f"quote {shell.insert()}")
 
 
-def _tree(text: str, strictness: Strictness | None) -> nodes.Template:
+def _tree(text: str, is_condition: bool) -> nodes.Template:
     tree = parse(text)
-    if strictness is not None:
-        make_strict(tree, strictness)
-        tree.set_environment(ENVIRONMENT)
+    make_strict(tree, is_condition)
+    tree.set_environment(ENVIRONMENT)
     return tree
 
 
 @lru_cache(maxsize=256)
-def _compiled(text: str, quoted: bool, strictness: Strictness | None) -> jinja2.Template:
-    tree = _tree(text, strictness)
+def _compiled(text: str, quoted: bool, is_condition: bool) -> jinja2.Template:
+    tree = _tree(text, is_condition)
     if quoted:
         tree = _add_quoting(tree)
     return ENVIRONMENT.from_string(tree)
 
 
 @lru_cache(maxsize=256)
-def _expression(text: str, strictness: Strictness | None) -> Callable[..., Any] | None:
+def _expression(text: str, is_condition: bool) -> Callable[..., Any] | None:
     """Returns the only expression of `text`; None if there is other text around it."""
-    only = only_expression(_tree(text, strictness))
+    only = only_expression(_tree(text, is_condition))
     if only is None or not text.startswith("{{"):
         return None
     return _as_function(only)
 
 
 @lru_cache(maxsize=256)
-def compile_parts(text: str, strictness: Strictness | None = None) -> Callable[..., Any]:
+def compile_parts(text: str, is_condition: bool = False) -> Callable[..., Any]:
     """Returns the function behind `evaluate_parts`. Raises TemplateError."""
     parts: list[nodes.Expr] = []
-    for node in _tree(text, strictness).body:
+    for node in _tree(text, is_condition).body:
         if not isinstance(node, nodes.Output):
             advice = "insert a list for several names, or write {{ a if condition else b }}"
             raise TemplateError(f"`{{% %}}` can't be used here: {advice}")
@@ -410,7 +408,7 @@ def render(text: str, scope: Mapping[str, Any], quote: bool) -> str:
     """Returns `text` with its values. Raises TemplateError."""
     parts, size = [], 0
     try:
-        for part in _compiled(text, quote, scope.get(STRICT)).generate(scope):
+        for part in _compiled(text, quote, IS_CONDITION in scope).generate(scope):
             size += len(part)
             check_length(size)
             parts.append(part)
@@ -421,7 +419,7 @@ def render(text: str, scope: Mapping[str, Any], quote: bool) -> str:
 
 def render_placeholders(text: str, scope: Mapping[str, Any]) -> str:
     """See `template.render_placeholders`. Call it after `render`, which checks the length."""
-    tree = _add_quoting(_tree(text, scope.get(STRICT)))
+    tree = _add_quoting(_tree(text, IS_CONDITION in scope))
     for node in tree.find_all(nodes.Filter):
         if node.name.startswith("quote "):
             node.name = "as placeholder"
@@ -435,7 +433,7 @@ def evaluate(text: str, scope: Mapping[str, Any]) -> Any:
     """Returns the value of the only expression of `text`. If `text` contains anything else, returns
     the rendered text. Raises TemplateError."""
     try:
-        expression = _expression(text, scope.get(STRICT))
+        expression = _expression(text, IS_CONDITION in scope)
         if expression is None:
             return render(text, scope, False)
         value = to_native(expression(scope))
@@ -447,7 +445,7 @@ def evaluate(text: str, scope: Mapping[str, Any]) -> Any:
 def evaluate_parts(text: str, scope: Mapping[str, Any]) -> list[Any]:
     """See `template.evaluate_parts`."""
     try:
-        return list(to_native(compile_parts(text, scope.get(STRICT))(scope)))
+        return list(to_native(compile_parts(text, IS_CONDITION in scope)(scope)))
     except Exception as error:
         raise _as_template_error(error) from error
 

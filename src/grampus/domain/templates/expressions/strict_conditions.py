@@ -13,7 +13,6 @@ from jinja2 import nodes
 from jinja2.visitor import NodeTransformer
 
 from grampus.domain.templates.expressions.strict_values import FILTERS, TESTS
-from grampus.domain.templates.references import Strictness
 
 #: The filters that keep some elements, with the position of the argument that names their test.
 _SELECTING = {"select": 0, "reject": 0, "selectattr": 1, "rejectattr": 1}
@@ -29,8 +28,9 @@ def has_condition(tree: nodes.Template) -> bool:
     return any(_is_condition(node) or _test_of(node) for node in tree.find_all(nodes.Node))
 
 
-def make_strict(tree: nodes.Template, strictness: Strictness) -> None:
-    _Rewriter(strictness).visit(tree, strictness == "whole")
+def make_strict(tree: nodes.Template, is_condition: bool) -> None:
+    """`is_condition`: the whole template is one, and not only parts of it."""
+    _Rewriter(is_condition).visit(tree, is_condition)
 
 
 def _is_condition(node: nodes.Node) -> bool:
@@ -70,8 +70,8 @@ def _as_tests(node: nodes.Compare) -> nodes.Expr:
 
 
 class _Rewriter(NodeTransformer):
-    def __init__(self, strictness: Strictness) -> None:
-        self._truth = "truth" if strictness == "whole" else "truth or presence"
+    def __init__(self, is_condition: bool) -> None:
+        self._truth = "truth" if is_condition else "truth or presence"
         self._tests: set[int] = set()
 
     def visit(self, node: nodes.Node, inside: bool = False) -> nodes.Node:

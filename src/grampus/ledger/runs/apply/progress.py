@@ -24,6 +24,7 @@ from grampus.ledger.runs.apply.datasets.snapshots import end_snapshots
 from grampus.ledger.runs.apply.datasets.task_commits import withdraw_writes
 from grampus.ledger.runs.apply.failed_dags import pause_if_failing
 from grampus.ledger.runs.apply.flow import BY_RULE, End, Flow
+from grampus.ledger.runs.apply.held_versions import why_held
 from grampus.ledger.runs.apply.maps import MapEnd, end_element
 from grampus.ledger.runs.apply.overlap import (
     CAN_OVERLAP,
@@ -496,6 +497,8 @@ def check_queue(tx: RunTransaction, workflow: str, tick: int | None = None) -> Q
     if deleted:
         return QueueCheck("", "", False)
     newest = tx.graph(workflow, version)
+    if held := why_held(tx, newest):
+        return QueueCheck("", held, False)
     reason = f"workflow {workflow} is paused" if paused else ""
     limit = run_limit(newest)
     if limit is None or (active := active_runs(tx.db, workflow)) < limit:

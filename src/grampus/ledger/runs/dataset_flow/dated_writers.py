@@ -11,8 +11,8 @@ from grampus.domain.flow.calls import DRIVER
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.run import TaskState
 from grampus.ids import content_hash
+from grampus.ledger.previous_release.earlier_versions import implies_latest
 from grampus.ledger.runs.dataset_flow.drafts import line_of
-from grampus.ledger.runs.dataset_flow.earlier_writers import writes_latest
 from grampus.ledger.runs.dataset_flow.inputs import END, Level, path_of, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import FindGraph
 from grampus.ledger.runs.dataset_rows import VersionKey, read_selectors, trial_of
@@ -128,7 +128,9 @@ def find_dated_writer(
     levels = read_levels(db, find_graph, run, index)
     graph, top = levels[0].graph, levels[-1].run
     entry = None if index == END else graph.task(index).writes.get(name)
-    if entry is not None and writes_latest(db, graph, index, name):
+    if entry is not None and (
+        name in graph.written_as_latest(index) or implies_latest(db, graph, name)
+    ):
         return None
     if (date := db.one(_DATE, (top,))) is None:
         return None

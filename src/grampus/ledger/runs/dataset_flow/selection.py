@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from grampus.domain.datasets.versions import version_name
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
+from grampus.ledger.previous_release.earlier_versions import only_warns
 from grampus.ledger.runs.dataset_flow.earlier_runs import has_unknown_input
 from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs, has_later_element
 from grampus.ledger.runs.dataset_flow.kept_readers import why_readers_differ
@@ -22,7 +23,6 @@ from grampus.ledger.runs.dataset_rows import (
     latest_key,
     trial_of_line,
 )
-from grampus.ledger.runs.earlier_versions import is_run_guarded
 from grampus.ledger.runs.partition_rows import names_partitions, read_shape
 from grampus.storage.sqlite import Database
 
@@ -92,7 +92,7 @@ def choose(db: Database, inputs: Inputs, latest: VersionKey, *, writes: bool) ->
             why = f"dataset {name} didn't exist before this run wrote it"
             if any(each.is_skipped for each in _before(inputs, key)):
                 why = f"dataset {name} didn't exist yet when its writer was skipped"
-        if is_run_guarded(db, inputs.levels[0].run):
+        if not only_warns(db, inputs.levels[0].run):
             return Choice(key, describe_gone(name, key.version), is_refused=True)
         return Choice(latest, f"{why}, so it gets the latest version")
     warning = _why_mixed(db, inputs, key, "reads") or _why_overtaken(db, inputs, key, "reads")
@@ -124,7 +124,7 @@ def describe_gone(name: str, version: int) -> str:
 def why_too_late_to_add(db: Database, inputs: Inputs, key: VersionKey) -> str:
     """Returns why a repeated writer can't continue from what an earlier writer of its run has left
     in an unpartitioned dataset, or "". That may be undone, or have the rows of other runs."""
-    if (why := _why_undone(db, inputs, key)) and is_run_guarded(db, inputs.levels[0].run):
+    if (why := _why_undone(db, inputs, key)) and not only_warns(db, inputs.levels[0].run):
         return why
     own, task = inputs.before.get(key.name, {}).get(inputs.workflow), inputs.levels[0]
     if own is None or own.writer is None or key.trial:

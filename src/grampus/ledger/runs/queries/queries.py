@@ -11,7 +11,6 @@ from grampus.domain.definition.labels import NO_LABELS, Labels
 from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.run import TaskState, Value
 from grampus.ledger.labels.rows import only_labeled
-from grampus.ledger.runs.earlier_versions import is_earlier_version
 from grampus.ledger.runs.failing import read_failing
 from grampus.ledger.runs.gate import Gate
 from grampus.ledger.runs.graph import Graph
@@ -115,10 +114,6 @@ class RunQueries:
         if self._version < version:
             self._version = self._db.value("SELECT value FROM meta WHERE key = 'apply_version'")
         return self._version >= version
-
-    def is_guarded(self, workflow: str, version: int) -> bool:
-        """Like `earlier_versions.is_guarded`."""
-        return not is_earlier_version(self._db, workflow, version)
 
     def workflow(
         self, name: str, version: int | None = None, visible: Visible = ALL_NAMES

@@ -29,7 +29,6 @@ from grampus.ledger.runs.dataset_flow.turns import Turns
 from grampus.ledger.runs.dataset_rows import scheduler_claims
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
-from grampus.ledger.runs.large_inputs import definitions_for
 from grampus.ledger.runs.queries.flow_status import read_flow_status
 from grampus.ledger.runs.queries.gate import find_active, read_gate, schedule_of_alone
 from grampus.ledger.runs.queries.parking import read_parking
@@ -254,7 +253,7 @@ def _read_task(
         environment=graph.environment_of(index, view.id),
         secrets=bool(graph.secrets_of(index).names),
         elements=_read_counts(db, view.id, index) if index in graph.maps else None,
-        definitions=definitions_for(db, graph, view.id, index),
+        definitions=graph.definitions_of(index),
         gives_up=db.value("SELECT due FROM look WHERE run = ? AND idx = ?", (view.id, index))
         if graph.is_looking(index)
         else None,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from grampus.domain.definition.feature_versions import PARTITION_VERSION
 from grampus.domain.flow.elements import task_index
 from grampus.ledger.bookings.commands import Placed, StartBooked
 from grampus.ledger.runs.commands import StartAttempts
@@ -24,8 +23,7 @@ def start_commands(
     for worker, task in placed:
         if task.needs is None:
             # Only the ledger knows who shares a partition, and it refuses a command as a whole.
-            is_alone = task.datasets and task.definitions >= PARTITION_VERSION
-            together = worker.session, task.run, task.index if is_alone else None
+            together = worker.session, task.run, task.index if task.datasets else None
             plain.setdefault(together, []).append((task.index, task.attempt))
             continue
         index = task_index(task.index) if task.needs.nodes > 1 else task.index

@@ -274,7 +274,7 @@ class ScheduleCore:
                 commands += self._dag_commands(now, workflow, entry, tick, entry.view.dag.room)
                 entry.awaited_tick = -1
                 continue
-            if entry.view.schedule.tick_rules and max(tick, entry.loaded_at) < now - ON_TIME_MS:
+            if max(tick, entry.loaded_at) < now - ON_TIME_MS:
                 # Its runs, or changes to other workflows, may have made it dated since.
                 self._hold(workflow)
                 continue

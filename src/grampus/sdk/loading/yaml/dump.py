@@ -249,8 +249,7 @@ def _changed(value: Any, blank: Any, skip: tuple[str, ...] = ()) -> dict[str, An
     found = {}
     for name in value.__struct_fields__:
         item = getattr(value, name)
-        # Reading a file sets `strict`, and publishing it sets `tick_rules`.
-        if name not in (*skip, "strict", "tick_rules") and item != getattr(blank, name):
+        if name not in skip and item != getattr(blank, name):
             if name in _DURATIONS and type(item) is int:  # `after` can also be names.
                 item = format_duration(item) if item != KEEP else "keep"
             found[name] = list(item) if isinstance(item, tuple) else item

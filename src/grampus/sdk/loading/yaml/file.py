@@ -15,7 +15,6 @@ from msgspec import Struct
 from grampus.domain.datasets.options import DATASET_OPTIONS, override
 from grampus.domain.scalars.lookalikes import lookalike
 from grampus.domain.scalars.suggestions import few_suggestions
-from grampus.domain.strict_rules import with_strict_rules
 from grampus.domain.task_options import TASK_OPTIONS
 from grampus.domain.validation.datasets import KINDS_WITH_DATASETS
 from grampus.domain.validation.locations import with_location
@@ -212,7 +211,7 @@ def _read(document: Document, is_large: bool) -> tuple[Declared | None, list[Pro
     if not _is_service(given):
         workflow = with_written_numbers(reader, workflow, folder)
     follows = reader.consequence_filter()
-    workflow, found = finish(workflow, document.places, with_strict_rules)
+    workflow, found = finish(workflow, document.places)
     if workflow.service is None and "tasks" not in document.value:
         found = [problem for problem in found if problem.field != "tasks"]
     found = [problem for problem in found if not follows(problem)]

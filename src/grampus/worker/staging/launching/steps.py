@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from grampus.domain.airflow.homes import UNUSED_HOME
 from grampus.domain.client_variables import CLIENT_VARIABLES
+from grampus.domain.definition.previous_release import is_for_previous_warden
 from grampus.domain.spark import bare_submit_warning
 from grampus.domain.tracking.metric_lines import RESUMED_FIELD
 from grampus.domain.tracking.mlflow_address import (
@@ -159,6 +160,8 @@ class LaunchSteps:
                 process = step(attempt, process)
         if task.airflow is not None:
             staged.has_files_folder = True  # Airflow 2 keeps its database in `Spec.scratch`.
+        if is_for_previous_warden(invocation.spec):
+            return process
         if made.shares_run:
             choice = self.sharing.choose(staged, process)
             if not isinstance(choice, str):

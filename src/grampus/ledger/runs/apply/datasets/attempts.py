@@ -16,6 +16,7 @@ from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Change, version_name
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState
+from grampus.ledger.previous_release.earlier_versions import only_warns
 from grampus.ledger.runs.apply.datasets.handing_on import leave, record_seen
 from grampus.ledger.runs.apply.datasets.named_partitions import (
     has_other_element_read,
@@ -51,7 +52,6 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of,
     trial_of_line,
 )
-from grampus.ledger.runs.earlier_versions import is_run_guarded
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import changed_since, find_intact, read_shape
 
@@ -181,7 +181,7 @@ def _keeps_version(
         (run, element_index(reader, 0), element_index(reader + 1, 0)),
     )
     # If that version is gone, the attempt fails.
-    if has_results and (has_version(db, key) or not key.version or is_run_guarded(db, run)):
+    if has_results and (has_version(db, key) or not key.version or not only_warns(db, run)):
         db.execute(f"UPDATE dataset_use SET round = ? WHERE {_CURRENT}", (round, run, reader, name))
         return True
     if has_results:

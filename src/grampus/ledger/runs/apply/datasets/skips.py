@@ -6,6 +6,7 @@ from collections.abc import Collection
 
 from grampus.domain.datasets.versions import version_name
 from grampus.domain.flow.elements import task_index
+from grampus.ledger.previous_release.earlier_versions import only_warns
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import line_of
@@ -14,7 +15,6 @@ from grampus.ledger.runs.dataset_flow.ordering import read_ordering
 from grampus.ledger.runs.dataset_flow.skipped_writers import before_later_dates
 from grampus.ledger.runs.dataset_flow.writes import has_date
 from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, read_selectors
-from grampus.ledger.runs.earlier_versions import is_run_guarded
 from grampus.ledger.runs.former_names import workflow_of_run
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import read_histories, read_shape
@@ -52,7 +52,7 @@ def leave_bases(tx: RunTransaction, run: str, graph: Graph, ended: Collection[in
             " later date has written. To get its own date's data, read it in a workflow that"
             f" follows this one. If runs only add to it, use {name}@latest in `reads`"
         )
-        if is_run_guarded(db, run):
+        if not only_warns(db, run):
             return f"{graph.tasks[task_index(index)].name}: {text}"
         add_warning(tx, run, text, index=index, counts=False)
     return ""

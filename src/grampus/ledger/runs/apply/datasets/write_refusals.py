@@ -9,11 +9,11 @@ from grampus.domain.datasets.options import uses_of, write_in_full
 from grampus.domain.datasets.partition_names import LOOSE, takes_all
 from grampus.domain.datasets.partition_states import ABSENT
 from grampus.domain.datasets.versions import Change
+from grampus.ledger.previous_release.earlier_versions import implies_allow_empty
 from grampus.ledger.runs.apply.datasets.dated_commits import Restack, plan_commit
 from grampus.ledger.runs.apply.datasets.partition_commits import Changes, Commit
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.dated_writers import DatedWriter, find_dated_writer
-from grampus.ledger.runs.dataset_flow.earlier_writers import allows_empty
 from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, read_content, read_selectors
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import read_content_ids, read_shape
@@ -26,7 +26,7 @@ def why_emptied(db: Database, graph: Graph, index: int, base: VersionKey, change
     if change.content is None or change.content.size:
         return ""
     before = read_content(db, base)
-    if before is None or not before.size or allows_empty(db, graph, index, base.name):
+    if before is None or not before.size or _allows_empty(db, graph, index, base.name):
         return ""
     return describe_emptied(base.name)
 
@@ -43,7 +43,7 @@ def why_lossy(
             return why
         changes, withdrawn = plan.changes(at), plan.withdrawn
     entry = write_in_full(graph.task(index).writes[name])
-    if not (lost := _find_lost(db, commit, changes)) or allows_empty(db, graph, index, name):
+    if not (lost := _find_lost(db, commit, changes)) or _allows_empty(db, graph, index, name):
         return ""
     selectors = read_selectors(db, run, index, name)
     has_written = _has_data(db, commit.changes)
@@ -113,3 +113,8 @@ def _find_added_to(db: Database, writer: DatedWriter, line: str) -> str:
         if key.version and read_shape(db, key) is None:
             return name
     return ""
+
+
+def _allows_empty(db: Database, graph: Graph, index: int, name: str) -> bool:
+    entry = write_in_full(graph.task(index).writes[name])
+    return entry.allow_empty or implies_allow_empty(db, graph)

@@ -14,6 +14,7 @@ from msgspec import UNSET, UnsetType
 from grampus.domain.definition.polling import looking_limit
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.run import RunState, TaskState
+from grampus.ledger.apply_versions import CONVERTED_VERSION
 from grampus.ledger.runs.airflow_waits import current_task
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
 from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
@@ -23,7 +24,6 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import scheduler_claims
 from grampus.ledger.runs.events import TaskBegun, TaskFinished, TaskReady
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.large_inputs import definitions_for
 from grampus.ledger.runs.retries import longest_wait
 from grampus.ledger.runs.transitions import run_step, task_step
 
@@ -183,7 +183,7 @@ def emit_ready(
         notebook=(task_index(index) in graph.notebooks) or UNSET,
         environment=graph.environment_of(index, row.id) or UNSET,
         secrets=bool(graph.secrets_of(index).names) or UNSET,
-        definitions=definitions_for(tx.db, graph, row.id, index) or UNSET,
+        definitions=_worker_needs(tx, graph, row.id, index) or UNSET,
         needs=graph.needs_of(index) or UNSET,
         because=because, looking=graph.is_looking(index) or UNSET, not_yet=not_yet or UNSET,
         pool=task.pool or UNSET,
@@ -192,6 +192,14 @@ def emit_ready(
         restart=restart or UNSET,
         depth=driver_depth(tx.db, graph, row.id, index) or UNSET,
     )  # fmt: skip
+
+
+def _worker_needs(tx: RunTransaction, graph: Graph, run: str, index: int) -> int:
+    if tx.version >= CONVERTED_VERSION:
+        return graph.definitions_of(index)
+    from grampus.ledger.previous_release.worker_needs import stored_needs
+
+    return stored_needs(tx.db, graph, run, index)
 
 
 def finish_tasks(

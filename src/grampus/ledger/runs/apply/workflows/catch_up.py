@@ -5,7 +5,7 @@ The reason in a tick's row begins with its part in the catch-up, so nothing else
 
 from __future__ import annotations
 
-from grampus.domain.schedules.tick_rules import missed_of, overlap_of
+from grampus.domain.schedules.defaults import missed_of, overlap_of
 from grampus.domain.workflow import Schedule
 from grampus.ledger.runs.apply.overlap import Overlapping
 from grampus.ledger.runs.apply.transaction import RunTransaction

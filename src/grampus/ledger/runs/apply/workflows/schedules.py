@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from grampus.domain.airflow.last_run import LastRun
 from grampus.domain.run import RunState
+from grampus.domain.schedules.defaults import missed_of, overlap_of
 from grampus.domain.schedules.schedule import is_planned
 from grampus.domain.schedules.schedule_names import (
     find_schedule,
@@ -25,8 +26,8 @@ from grampus.domain.schedules.schedule_names import (
     schedules_of,
     workflow_of,
 )
-from grampus.domain.schedules.tick_rules import missed_of, overlap_of
 from grampus.domain.workflow import Schedule, Workflow
+from grampus.ledger.runs.apply.held_versions import why_held
 from grampus.ledger.runs.apply.overlap import BY_OVERLAP, Overlapping, alone_of
 from grampus.ledger.runs.apply.progress import check_queue
 from grampus.ledger.runs.apply.rows.pause_rows import Pause, longest_pause, set_end
@@ -227,7 +228,8 @@ def skip_ticks(tx: RunTransaction, command: SkipTicks) -> str | Refusal:
             reason = f"workflow {workflow} is paused"
         elif not row.paused:
             schedule = _definition(tx, command.workflow, row.version)
-            is_by_use = schedule.tick_rules and schedule.missed is None
+            is_dag = tx.graph(workflow, row.version).workflow.airflow_rules != 0
+            is_by_use = schedule.missed is None and not is_dag
             reason = "too late" if is_by_use else f"too late, and missed is {missed_of(schedule)}"
         outcome = Outcome(command.reason, reason)
         _record(
@@ -409,6 +411,8 @@ def _fire(tx: RunTransaction, command: FireTick, condition: str) -> Outcome:
         return Outcome("paused", f"workflow {workflow} is paused")
     if tx.db.one(_IS_ACCEPTED, (name, command.tick)):
         return Outcome("skipped", "it was done elsewhere")
+    if held := why_held(tx, tx.graph(workflow, command.version)):
+        return Outcome("skipped", held)
     if isinstance(command, FireDate) and command.repeats:
         return Outcome("skipped", command.repeats)
     if (params := command.params) is None:

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from grampus.ledger.previous_release.stored_forms import form_to_store
 from grampus.ledger.runs.apply import control, runs
 from grampus.ledger.runs.apply.overlap import CAN_OVERLAP
 from grampus.ledger.runs.apply.progress import check_queue
@@ -50,7 +51,7 @@ def submit_trial(
         return known
     if refusal := check_needed_version(tx, command.needs):
         return refusal
-    content = unpack_definition(command.packed)
+    content = form_to_store(tx.version, unpack_definition(command.packed))
     workflow = read_definition(content)
     if workflow.name != command.workflow:
         return Refusal("conflict", f"the definition is not of {command.workflow!r}")

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from grampus.ledger.labels.rows import store_labels
+from grampus.ledger.previous_release.earlier_versions import is_earlier_version
+from grampus.ledger.previous_release.stored_forms import form_to_store
 from grampus.ledger.runs.apply.progress import start_queued_runs
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.origins import check_origin
@@ -16,7 +18,6 @@ from grampus.ledger.runs.commands import (
     Refusal,
     unpack_definition,
 )
-from grampus.ledger.runs.earlier_versions import is_earlier_version
 from grampus.ledger.runs.events import WorkflowApplied, WorkflowDeleted, WorkflowPaused
 from grampus.ledger.runs.file_dates import date_version
 from grampus.ledger.runs.former_names import present_name
@@ -43,7 +44,7 @@ def apply_workflow(
     created. Version numbers continue after those of trials, and of a deleted workflow."""
     if isinstance(command, ApplyWorkflow2) and (refusal := check_needed_version(tx, command.needs)):
         return refusal
-    content = unpack_definition(command.packed)
+    content = form_to_store(tx.version, unpack_definition(command.packed))
     workflow = read_definition(content)
     if workflow.name != command.name:
         return Refusal("conflict", f"the definition is not of {command.name!r}")

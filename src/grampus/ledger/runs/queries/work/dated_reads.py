@@ -17,7 +17,6 @@ from grampus.domain.flow.own_partitions import (
     find_writer_ticks,
     unexplained_reads,
 )
-from grampus.domain.validation.earlier_definitions import implied_dates
 from grampus.domain.workflow import Schedule
 from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_flow.inputs import read_levels
@@ -50,7 +49,7 @@ def find_dated_reads(
     examples = {x: read_example(db, latest_key(db, x, line_of(db, run))) for x in reads}
     if all(example is None for example in examples.values()):
         return []
-    if not (dates := _read_dates(queries, graph, run, index) or implied_dates(graph.workflow)):
+    if not (dates := _read_dates(queries, graph, run, index)):
         return []
     return [
         DatedRead.of(graph.workflow, task, name, dates, example)
@@ -61,9 +60,8 @@ def find_dated_reads(
 
 def refuse_at_start(queries: RunQueries, graph: Graph, run: str, index: int) -> str:
     """Returns why an attempt can't have its reads, or "". This covers the reads that the leader
-    hasn't checked when it named the task's partitions: those of a bare name, and those of a task
-    that may have become ready under the earlier rules."""
-    found = find_dated_reads(queries, graph, run, index, only_bare=bool(graph.workflow.data_rules))
+    hasn't checked when it named the task's partitions: those of a bare name."""
+    found = find_dated_reads(queries, graph, run, index, only_bare=True)
     refused = [each for each in found if _reason_of(msgspec.json.encode(each))]
     reasons = (_reason_of(msgspec.json.encode(each)) for each in add_writers(queries, refused))
     return next(filter(None, reasons), "")

@@ -1,4 +1,4 @@
-"""Decides a wait for another workflow by the rules of `Wait.strict`.
+"""Decides a wait for another workflow.
 
 It succeeds only if the awaited tick has succeeded. There are two exceptions, and the reason of the
 task names them: the first tick of a schedule has no previous one, and `allow_missing` accepts a
@@ -24,11 +24,10 @@ from grampus.domain.schedules.following import MAX_TICKS, Period, period_of
 from grampus.domain.schedules.needs import Need, need_of_period
 from grampus.domain.schedules.periods import Span
 from grampus.domain.schedules.schedule import is_planned
-from grampus.domain.schedules.tick_rules import waits_for_all
 from grampus.domain.schedules.window import common_zone
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.workflow import Workflow
-from grampus.ledger.following.awaited import Awaited, look_at_awaited
+from grampus.ledger.following.awaited import Awaited
 from grampus.ledger.following.period_waits import PeriodWait
 from grampus.ledger.runs.dag_rows import NEVER_RESUMED
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -41,14 +40,10 @@ _ALLOW = "to go on without it, set `allow_missing: true`"
 
 
 def look_at_wait(queries: RunQueries, wait: OpenWait) -> Awaited:
-    """Returns whether a wait with `after` is over, by the rules of its definition. Call it within a
-    transaction: otherwise the run of a tick could begin between two queries."""
+    """Returns whether a wait with `after` is over. Call it within a transaction:
+    otherwise the run of a tick could begin between two queries."""
     target = wait.wait.after
     assert target is not None
-    if not (
-        wait.wait.strict or wait.wait.allow_missing or wait.wait.tick == ALL or wait.wait.period
-    ):
-        return look_at_awaited(queries, target, wait.tick, wait.tz, wait.wait.tick)
     name, _, task = target.partition("/")
     workflow = newest_version(queries, name)
     if workflow is None:
@@ -56,7 +51,7 @@ def look_at_wait(queries: RunQueries, wait: OpenWait) -> Awaited:
     try:
         if wait.wait.period is not None:
             return _look_at_period(queries, wait, workflow, task)
-        return _StrictWait(queries, wait, workflow, task).look()
+        return _TickWait(queries, wait, workflow, task).look()
     except TemplateError as error:
         return Awaited("fail", error.message)
 
@@ -65,16 +60,16 @@ def _look_at_period(queries: RunQueries, wait: OpenWait, workflow: Workflow, tas
     """Unless only the newest runs count, the planned ticks that have no run do too."""
     runs = PeriodWait(queries, wait, workflow, task)
     found = runs.look()
-    if found.outcome != "done" or not waits_for_all(wait.wait):
+    if found.outcome != "done" or wait.wait.newest:
         return found
     period = Period(runs.period.first, runs.period.last)
     need = need_of_period(wait.wait, period, read_upstream(queries, workflow.name))
-    strict = _StrictWait(queries, wait, workflow, task)
-    planned = strict.look_between(need.first - 1, need.last, "the period")
+    ticks = _TickWait(queries, wait, workflow, task)
+    planned = ticks.look_between(need.first - 1, need.last, "the period")
     return (planned if planned and planned.reason else found)._replace(need=need)
 
 
-class _StrictWait:
+class _TickWait:
     def __init__(self, queries: RunQueries, wait: OpenWait, workflow: Workflow, task: str) -> None:
         self._queries, self._wait, self._name = queries, wait, workflow.name
         self._history = TickHistory(queries, workflow, task)
