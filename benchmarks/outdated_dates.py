@@ -90,7 +90,7 @@ def run_chain(dates: int) -> Book:
     book = Book()
     epoch = book.do(BeginLeadership(NOW, "n", 1))
     session = book.do(OpenWorkerSession(NOW, "w1", "i", "m", "b", True, "default", 4))
-    wait = Task("ready", Wait(after="chain", tick="previous", strict=True))
+    wait = Task("ready", Wait(after="chain", tick="previous"))
     tasks = wait, Task("add", Shell("true"), after=("ready",))
     workflow = Workflow("chain", tasks, schedule=Schedule("0 0 * * *"))
     book.do(ApplyWorkflow2(NOW, "chain", newest(), pack_definition(workflow.content())))

@@ -60,11 +60,11 @@ def compare_sizes(what: str, *readers: Task) -> None:
     """The last 1,000 dates of each table have run these readers, under the rules of format 3."""
     sites = {10: TimedSite(), 5_000: TimedSite()}
     for count, site in sites.items():
-        site.publish("load", writes(TODAY), data_rules=3)
+        site.publish("load", writes(TODAY))
         for date in range(1, count + 1):
             site.play("load", date, {f"day={date}": f"old{date}"})
         if readers:
-            site.publish("report", *readers, data_rules=3)
+            site.publish("report", *readers)
             for date in range(max(1, count - 999), count + 1):
                 site.play("report", date, *[None] * len(readers))
         site.tidy()
@@ -76,8 +76,8 @@ def compare_sizes(what: str, *readers: Task) -> None:
 
 def with_many_readers() -> None:
     site, dates = TimedSite(), range(2_001, 3_001)
-    site.publish("load", writes("*"), data_rules=3)
-    site.publish("report", reads(MONTH), reads(PATTERN, name="pattern"), data_rules=3)
+    site.publish("load", writes("*"))
+    site.publish("report", reads(MONTH), reads(PATTERN, name="pattern"))
     site.play("load", 1, days(MAX_PARTITIONS, "a"))
     for date in dates:
         site.play("report", date, None, None)

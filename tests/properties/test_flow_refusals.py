@@ -14,7 +14,6 @@ from grampus.domain.flow.exclusion import find_exclusive
 from grampus.domain.flow.refusals import find_impossible
 from grampus.domain.flow.rules import FlowRules
 from grampus.domain.graph import canonical
-from grampus.domain.strict_rules import with_strict_rules
 from grampus.domain.templates.facts import facts_of
 from grampus.domain.workflow import Task, Workflow
 from grampus.sdk.loading.yaml.dump import dump
@@ -105,9 +104,7 @@ def test_facts_exclude_each_other_only_if_no_value_fits_both(first: str) -> None
 
 def test_all_edges_are_printed_and_read_back() -> None:
     for seed in range(300):
-        found = canonical(
-            with_strict_rules(Workflow("w", tuple(draw(Random(seed))[0]), data_rules=3))
-        )
+        found = canonical(Workflow("w", tuple(draw(Random(seed))[0])))
         (declared,), _ = read_yaml(dump(found), "f.yaml")
         assert declared.workflow == found, dump(found)
         assert declared.workflow.content() == found.content()

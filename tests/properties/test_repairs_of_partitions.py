@@ -162,8 +162,8 @@ def test_workflows_that_read_each_other_are_no_circle_if_one_changes_nothing(sit
 
 def test_a_plan_points_out_readers_of_the_latest(site):
     site.add("load", ("raw", 0))
-    site.publish("train", reads(name="fit", dataset="sales@latest"), data_rules=3)
-    site.publish("other", reads(dataset="stock@latest"), data_rules=3)
+    site.publish("train", reads(name="fit", dataset="sales@latest"))
+    site.publish("other", reads(dataset="stock@latest"))
     (text,) = describe_latest_readers(site.queries(), ["load"], ALL_NAMES)
     assert text.startswith("train reads sales@latest in fit, so ")
     assert "never outdates" in text

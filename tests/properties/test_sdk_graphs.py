@@ -6,7 +6,6 @@ from typing import Any
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from msgspec.structs import replace
 
 from grampus import shell, sql, task, workflow
 from grampus import sleep as sleep_task
@@ -169,7 +168,6 @@ def workflows(draw: Any) -> Workflow:
 @given(workflows())
 @settings(max_examples=examples(25), deadline=None)
 def test_what_is_printed_is_read_back(found: Workflow) -> None:
-    found = replace(found, data_rules=3)
     text = dump(found)
     declared, problems = read_yaml(text, "f.yaml")
     told = [str(problem) for problem in problems]

@@ -290,7 +290,7 @@ def test_a_refused_read_shows_nothing_of_a_hidden_writer(tmp_path: Path) -> None
         return one_task(name, {"type": "shell", "command": "true"}, **datasets)
 
     def reading(dataset: str) -> dict[str, Any]:
-        timed = {"schedule": {"cron": "0 7 * * *"}, "data_rules": 3}
+        timed = {"schedule": {"cron": "0 7 * * *"}}
         return {"definition": using("etl_x", reads={dataset: "in"}) | timed}
 
     async def scenario(node: Node) -> None:

@@ -74,7 +74,7 @@ def copy(partition="day={{ tick.date }}", command="true", **options):
 @pytest.mark.parametrize("name", ["day={{ tick.date }}", "day={{ params.day }}"])
 def test_it_is_refused_at_its_start_and_the_advice_works(loaded, client, name):
     params = DAY, Param("region", default="eu"), Param("since", default="{{ tick.yesterday }}")
-    loaded("2027-01-04", copy(name), params=params, data_rules=3)
+    loaded("2027-01-04", copy(name), params=params)
     with pytest.raises(Refused, match="can't change sales/day=2027-01-04") as refusal:
         client.submit("sales", {"region": "us", "since": "2020-01-01"})
     (tick,) = re.findall(r"grampus run start sales --tick (\S+)\.", str(refusal.value))
@@ -93,7 +93,7 @@ def test_it_is_refused_at_its_start_and_the_advice_works(loaded, client, name):
     ],
 )
 def test_it_may_run_if_you_give_the_day(loaded, client, mark_of, options):
-    loaded("2027-01-04", copy("day={{ params.day }}"), data_rules=3, **options)
+    loaded("2027-01-04", copy("day={{ params.day }}"), **options)
     assert mark_of(client.submit("sales", {"day": "2027-01-04"})) == GIVEN_DAY
 
 
@@ -107,12 +107,12 @@ def test_it_may_run_if_you_give_the_day(loaded, client, mark_of, options):
     ],
 )
 def test_it_starts_unless_its_names_show_the_overlap(loaded, client, mark_of, date, task):
-    loaded(date, task, data_rules=3)
+    loaded(date, task)
     assert mark_of(client.submit("sales")) == ""
 
 
 def test_a_batch_has_the_same_rules_and_can_be_repeated(loaded, client, mark_of):
-    loaded("2027-01-04", copy("day={{ params.day }}"), params=(DAY,), data_rules=3)
+    loaded("2027-01-04", copy("day={{ params.day }}"), params=(DAY,))
     runs = [{"workflow": "sales", "id": "a" * 12}, {"workflow": "sales", "id": "b" * 12}]
     runs[1]["params"] = {"day": "2027-01-04"}
     for _ in range(2):

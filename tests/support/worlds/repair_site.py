@@ -28,7 +28,7 @@ class RepairSite(TableSite):
         wait = [Task("ready", Wait(after=waits_for))] if waits_for else []
         reader = reads(*selectors, name="read", after=tuple(task.name for task in wait))
         writer = writes(part(name, "{{ params.date }}"), name="write", after=("read",))
-        self.publish(name, *wait, reader, writer, data_rules=3)
+        self.publish(name, *wait, reader, writer)
 
     def correct(self, name, values):
         self.put_some({part(name, day): str(value) for day, value in values.items()}, depth=2)

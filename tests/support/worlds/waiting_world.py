@@ -34,7 +34,7 @@ def at(hour: int, **more: Any) -> Schedule:
 
 
 def waiting(after: str, tick: str | None = None, **more: Any) -> tuple[Task, ...]:
-    wait = Wait(after=after, tick=tick, **({"strict": True} | more))
+    wait = Wait(after=after, tick=tick, **more)
     return Task("ready", wait, timeout=30 * DAY), Task("load", Shell("x"), after=("ready",))
 
 

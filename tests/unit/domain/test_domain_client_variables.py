@@ -6,8 +6,8 @@ import pytest
 
 from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.validation.workflow import check_workflow
-from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Shell, Task, Workflow
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 
 
 def with_variable(name):
@@ -18,7 +18,7 @@ def with_variable(name):
 def test_a_task_may_say_where_the_api_is(name):
     assert not check_workflow(with_variable(name))
     # A released warm shim would leave the variable to the attempts after it.
-    assert needed_definitions(with_variable(name).tasks[0]) == 8
+    assert needed_for_task(with_variable(name).tasks[0]) == 8
 
 
 def test_the_variables_of_an_attempt_stay_reserved():

@@ -18,11 +18,11 @@ RELEASED = {
     " overlap=allow overlap=cancel_old overlap=queue overlap=skip timeout"
     " description bundle service notify deadline schedules returns tags owners"
     " max_active_tasks warnings tested_params airflow_rules is_job max_failed_runs"
-    " atomic renamed_from imported_from why_unshared data_rules",
+    " atomic renamed_from imported_from why_unshared repair later_uses",
     "Task": "name action after retry timeout lease group slots priority env cwd max_lost"
     " python grace description endpoint resources spark requires secrets either"
     " failed ended cleanup optional when map max_parallel max_failed poll pool pools"
-    " strict connections reuse labels nodes checkpoints preemptible stall image"
+    " scratch connections reuse labels nodes checkpoints preemptible stall image"
     " mounts files mlflow cache keep dynamic airflow model task_group reads writes"
     " batch engine",
     "Param": "name type=bool type=date type=datetime type=decimal type=dict type=duration"
@@ -31,8 +31,8 @@ RELEASED = {
     "Retry": "max delay factor max_delay jitter on_exit on_exception",
     "Schedule": "cron every tz missed=all missed=latest missed=none overlap=allow"
     " overlap=cancel_old overlap=latest overlap=queue overlap=skip start end event"
-    " where params not_on after per strict inherits_tz paused order_only assets"
-    " overlap_by followers",
+    " where params not_on after per inherits_tz paused order_only assets"
+    " overlap_by followers postpone newest",
     "Shell": "command",
     "Python": "call args computed",
     "Http": "url method headers body json expect connection expect_body reject_body",
@@ -43,7 +43,7 @@ RELEASED = {
     "Score": "model source target part parts columns keep batch params rename on_error=fail"
     " on_error=mark version_column",
     "StartWorkflow": "name params call untyped classes",
-    "Wait": "file until after tick strict allow_missing order_only period newest",
+    "Wait": "file until after tick allow_missing order_only period newest",
     "Approve": "text fields who second expires to",
 }
 #: What expressions may call: a schedule whose default an old leader cannot read starts nothing.
@@ -104,7 +104,7 @@ def test_lists_every_feature_after_the_previous_release() -> None:
 
 def test_only_a_new_feature_waits_for_all_servers() -> None:
     plain = Workflow("w", (Task("a", Shell("true"), cache=True),), service=workflow.Service())
-    exposed = Workflow("w", plain.tasks, service=workflow.Service(exposed=True))
-    assert required_version.required_apply_version(plain) == 14
-    assert required_version.required_apply_version(exposed) == 15
-    assert required_version.describe_new_features(exposed, 14) == "this workflow needs `exposed`"
+    held = Workflow("w", plain.tasks, held="why")
+    assert required_version.required_apply_version(plain) == 15
+    assert required_version.required_apply_version(held) == 16
+    assert required_version.describe_new_features(held, 15) == "this workflow needs held versions"

@@ -20,9 +20,9 @@ REQUEST = read_request(
 EVENT = {"action": "opened", "head": None, "commits": [], "issue": {"id": 1}}
 
 
-def decide(where=None, value=None, strict=True):
+def decide(where=None, value=None):
     params = None if value is None else {"x": value}
-    schedule = Schedule(event="hook/a", overlap="queue", where=where, params=params, strict=strict)
+    schedule = Schedule(event="hook/a", overlap="queue", where=where, params=params)
     assert list(check_event_schedule(schedule)) == []
     return decide_start(schedule, (Param("x", type="json"),) if params else (), EVENT, 0, REQUEST)
 
@@ -50,7 +50,6 @@ def test_params_can_use_the_request(template, value):
     assert decide(value=template).params == {"x": value}
 
 
-@pytest.mark.parametrize("strict", [False, True])
 @pytest.mark.parametrize(
     ("expression", "text"),
     [
@@ -64,9 +63,9 @@ def test_params_can_use_the_request(template, value):
         ("[event.issue] | map(attribute='n') | first == 1", "no field `n`: test it with `is def"),
     ],
 )
-def test_a_missing_field_is_named(expression, text, strict):
+def test_a_missing_field_is_named(expression, text):
     template = f"{{{{ {expression} }}}}"
-    for start in (decide(template, strict=strict), decide(value=template, strict=strict)):
+    for start in (decide(template), decide(value=template)):
         assert (start.outcome, text in start.reason) == ("failed", True), start.reason
 
 

@@ -11,7 +11,7 @@ from grampus.sdk.tracing.field_reader import OPTIONS, cache, duration, lease
 
 #: Fields that follow from the call, from `after=` or from `pool=`, and those of services and cells.
 NO_ARGUMENT = {
-    "action", "either", "failed", "ended", "map", "pools", "strict",
+    "action", "either", "failed", "ended", "map", "pools",
     "endpoint", "connections", "dynamic", "airflow", "model",
 }  # fmt: skip
 #: Arguments that only make sense for one call of a task.
@@ -38,7 +38,6 @@ def test_files_read_as_durations_what_the_table_calls_durations():
 
 
 def test_a_definition_needs_the_apply_version_of_the_table():
-    needed = {new.field: new.version for new in NEW_FEATURES}
-    for name, option in TASK_OPTIONS.items():
-        if option.since > 14 or (option.sent and option.since >= 5):
-            assert needed[f"Task.{name}"] == option.since, name
+    needed = {new.field: new.version for new in NEW_FEATURES if new.field.startswith("Task.")}
+    new = {f"Task.{name}": each.since for name, each in TASK_OPTIONS.items() if each.since > 15}
+    assert needed == new

@@ -11,8 +11,8 @@ import pytest
 from grampus.domain.templates.expressions.expression_checks import check
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import evaluate, render, tick_scope
-from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Python, Task
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 
 PARIS = ZoneInfo("Europe/Paris")
 
@@ -105,4 +105,4 @@ def test_says_what_is_wrong_with_a_value(expression: str, expected: str) -> None
 )
 def test_old_workers_do_not_get_new_expressions(text: str, version: int) -> None:
     task = Task("a", Python("m:f", {"x": [text]}))
-    assert needed_definitions(task) == version
+    assert needed_for_task(task) == version

@@ -1,4 +1,4 @@
-"""Strict conditions never take a text for a boolean or a number; stored ones keep their rules."""
+"""Conditions never take a text for a boolean or a number."""
 
 from __future__ import annotations
 
@@ -8,8 +8,6 @@ from grampus.domain.flow.conditions import Scope, evaluate_condition, evaluate_l
 from grampus.domain.schedules.event_schedule import decide_start
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import render
-from grampus.domain.worker_task import for_worker, needed_definitions
-from grampus.sdk.loading.yaml.dump import dump
 from grampus.sdk.loading.yaml.file import read_yaml
 
 OUTPUT = {
@@ -20,16 +18,16 @@ OUTPUT = {
 }  # fmt: skip
 
 
-def scope(strict=True):
-    return Scope("r", "w", 1, {}, 0, "UTC", {"a": "SUCCEEDED"}, {"a": OUTPUT}, strict=strict)
+def scope():
+    return Scope("r", "w", 1, {}, 0, "UTC", {"a": "SUCCEEDED"}, {"a": OUTPUT})
 
 
 def full(text):
     return text.replace("$", "tasks.a.output.")
 
 
-def ask(when, strict=True):
-    return evaluate_condition(f"{{{{ {full(when)} }}}}", scope(strict))
+def ask(when):
+    return evaluate_condition(f"{{{{ {full(when)} }}}}", scope())
 
 
 GUESSES = {
@@ -165,23 +163,6 @@ def read(text):
 
 
 @pytest.mark.parametrize(
-    ("options", "worker"),
-    [
-        ("shell: x, when: '{{ tasks.a.output.n | int > 0 }}'", 0),
-        ("shell: 'x {% if tasks.a.output.n %}y{% endif %}'", 8),
-        ("shell: 'x {{ tasks.a.output.n | int }}'", 0),
-        ("shell: 'x {% if tick.day > 1 %}y{% endif %}'", 0),
-        ("shell: x, map: '{{ range(tasks.a.output.n | int) }}'", 0),
-        ("wait: {file: /in/a}", 8),
-    ],
-)
-def test_reading_a_file_keeps_released_programs_from_its_conditions(options, worker):
-    workflow = read(f"tasks:\n  a: {{shell: x}}\n  b: {{{options}}}")
-    assert needed_definitions(workflow.tasks[1]) == worker
-    assert read(dump(workflow).removeprefix("workflow: w\n")) == workflow
-
-
-@pytest.mark.parametrize(
     "fields",
     ["where: '{{ not event.test }}'", "params: {mode: \"{{ 'a' if event.test else 'b' }}\"}"],
 )
@@ -192,18 +173,8 @@ def test_an_event_is_not_judged_by_a_guess(fields):
     assert (found.outcome, "neither true nor false" in found.reason) == ("failed", True)
 
 
-@pytest.mark.parametrize(
-    ("param", "is_strict"),
-    [
-        ("no", True),
-        ("'True'", True),
-        ("{choices: [yes, no]}", True),
-        ("{type: dict, default: {full: 'false'}}", True),
-        ("north", False),
-        ("false", False),
-    ],
-)
-def test_a_text_param_that_looks_like_a_flag_is_not_guessed(param, is_strict):
-    shell = "rm {% if params.force %}-f{% endif %}"
-    (task,) = read(f"params: {{force: {param}}}\ntasks: {{a: {{shell: '{shell}'}}}}").tasks
-    assert for_worker(task).strict == is_strict
+def test_a_param_that_reads_as_false_is_not_taken_for_true():
+    text = "rm {% if params.force %}-f{% endif %}"
+    assert render(text, {"params": {"force": "north"}}, quote=False) == "rm -f"
+    with pytest.raises(TemplateError, match="neither true nor false"):
+        render(text, {"params": {"force": "no"}}, quote=False)

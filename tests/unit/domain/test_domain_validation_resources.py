@@ -4,8 +4,8 @@ import pytest
 
 from grampus.domain.resources.booking import is_booked
 from grampus.domain.validation.resources import MAX_DURATION_MS, check_resources, needs_own_process
-from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Resources, Shell, Task
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.sdk.loading.yaml.dump import dump
 from grampus.sdk.loading.yaml.file import read_yaml
 
@@ -49,7 +49,7 @@ def test_reads_what_it_writes():
 def test_only_booked_tasks_need_new_workers(text, booked):
     workflow = read(text)
     assert is_booked(workflow.tasks[0]) == booked
-    assert (needed_definitions(workflow.tasks[0]) == 8) == booked
+    assert (needed_for_task(workflow.tasks[0]) == 8) == booked
 
 
 def test_defaults_apply_to_the_kinds_that_can_have_them():

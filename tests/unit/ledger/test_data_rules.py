@@ -14,14 +14,13 @@ from tests.support.worlds.table_site import ITEM, TODAY, YESTERDAY, TableSite, r
 from tests.unit.ledger.test_dataset_flow import play
 from tests.unit.ledger.test_dataset_reloads import load_and_mail, mailed
 
-NEW = {"data_rules": 3}
 AFTER = {"schedule": Schedule(after=("load",))}
 
 
 def load_and_report(*selectors, load=None, **options):
     site = TableSite()
-    site.publish("load", load or writes("*"), **NEW)
-    site.publish("report", reads(*selectors, **options), **NEW, **AFTER)
+    site.publish("load", load or writes("*"))
+    site.publish("report", reads(*selectors, **options), **AFTER)
     site.play("load", 1, {"day=1": "one"})
     return site
 
@@ -49,7 +48,7 @@ def test_a_follower_gets_the_rows_that_a_later_date_has_delivered():
 
 def test_a_retry_of_the_report_gets_what_was_written_since_its_own_load():
     site = TableSite()
-    site.publish("w", writes("*"), reads(TODAY), **NEW)
+    site.publish("w", writes("*"), reads(TODAY))
     run = site.play("w", 1, {"day=1": "one"})
     site.end(run, state=AttemptState.FAILED)
     site.play("w", 2, {"day=1": "one and late", "day=2": "two"}, None)
@@ -70,7 +69,7 @@ def test_the_elements_of_a_map_share_a_snapshot_and_a_change_outdates_it():
 @pytest.mark.parametrize("is_atomic", [False, True])
 def test_a_reader_of_latest_follows_the_writers_of_its_run(is_atomic):
     site = TableSite()
-    site.publish("w", writes(TODAY), reads(dataset="sales@latest"), atomic=is_atomic, **NEW)
+    site.publish("w", writes(TODAY), reads(dataset="sales@latest"), atomic=is_atomic)
     run = site.play("w", 1)
     assert len(site.attempts) == 1
     site.succeed(site.attempt_of(run), {"day=1": "one"})
@@ -82,8 +81,8 @@ def test_a_reader_of_latest_follows_the_writers_of_its_run(is_atomic):
 
 def test_a_reader_of_an_unpartitioned_dataset_gets_the_version_of_its_date():
     site = Site()
-    site.publish("w", writer(), **NEW)
-    site.publish("mail", reader(), schedule=Schedule(after=("w",)), **NEW)
+    site.publish("w", writer())
+    site.publish("mail", reader(), schedule=Schedule(after=("w",)))
     play(site, "w", 1, "monday")
     play(site, "w", 2, "tuesday")
     assert mailed(site, 1) == ("monday", "")
@@ -114,9 +113,9 @@ CHANGES = {
 @pytest.mark.parametrize("what", CHANGES)
 def test_what_outdates_a_date(what, when):
     site, (act, outdates) = TableSite(), CHANGES[what]
-    site.publish("load", writes("*"), **NEW)
+    site.publish("load", writes("*"))
     mail = Task("mail", Shell("true"), ("report",))
-    site.publish("report", reads(TODAY, YESTERDAY), mail, **NEW)
+    site.publish("report", reads(TODAY, YESTERDAY), mail)
     site.play("load", 1, {"day=1": "first"})
     site.play("load", 2, {"day=1": "second"})
     run = site.play("report", 1, None)
@@ -143,7 +142,7 @@ def test_what_outdates_a_date(what, when):
 )
 def test_folders_and_patterns_are_outdated_by_what_they_match(selector, outdates, changed):
     site = TableSite()
-    site.publish("report", reads(selector), **NEW)
+    site.publish("report", reads(selector))
     site.play("report", 1, None)
     site.put_some(dict.fromkeys(changed, "new"), depth=2)
     assert bool(site.outdated()) == outdates
@@ -154,7 +153,7 @@ def test_many_patterns_and_partitions_outdate_only_what_matches(name):
     site = TableSite()
     for date in range(1, 4):
         days = range(100 * date, 100 * date + 60)
-        site.publish(f"r{date}", reads(*(name.format(day=x, store="*") for x in days)), **NEW)
+        site.publish(f"r{date}", reads(*(name.format(day=x, store="*") for x in days)))
         site.play(f"r{date}", date, None)
     for day, outdated in (199, []), (259, [("r2", 2)]):
         site.put_some({name.format(day=day, store=x): "new" for x in range(300)}, depth=2)
@@ -173,7 +172,7 @@ def test_beyond_a_limit_a_reader_misses_no_change(monkeypatch, limit):
 
 def test_a_second_rerun_of_a_writer_does_not_outdate_its_date():
     site = TableSite()
-    site.publish("w", reads(TODAY), writes(TODAY, after=("report",)), **NEW)
+    site.publish("w", reads(TODAY), writes(TODAY, after=("report",)))
     first = site.play("w", 1, None, {"day=1": "one"})
     for text in "two", "three":
         run = site.rerun(first, "load")
@@ -191,7 +190,7 @@ def test_nothing_outdates_a_reader_of_latest():
 
 def test_the_writes_of_a_date_only_outdate_other_dates():
     site = TableSite()
-    site.publish("w", reads(TODAY, YESTERDAY), writes(TODAY, after=("report",)), **NEW)
+    site.publish("w", reads(TODAY, YESTERDAY), writes(TODAY, after=("report",)))
     site.publish("waits", Task("t", Shell("true")), schedule=Schedule(after=("w/report",)))
     site.play("w", 1, None, {"day=1": "one"})
     site.play("w", 2, None, {"day=2": "two"})
@@ -204,7 +203,7 @@ def test_another_schedule_of_the_same_tick_is_another_date():
     site = TableSite()
     daily = Schedule(cron="0 0 * * *")
     tasks = reads(TODAY), writes(TODAY, after=("report",))
-    site.publish("w", *tasks, schedules={"eu": daily, "us": daily}, **NEW)
+    site.publish("w", *tasks, schedules={"eu": daily, "us": daily})
     for name in "eu", "us":
         (run,) = site.backfill(f"w/{name}", [1])
         for texts in None, {"day=1": name}:
@@ -217,7 +216,7 @@ def test_another_schedule_of_the_same_tick_is_another_date():
 def test_a_map_that_reads_what_its_elements_write_is_repaired_as_a_whole(is_new_run):
     site = TableSite()
     read = DatasetRead("in", partitions=("day={{ item - 1 }}",), allow_missing=True)
-    site.publish("w", writes(ITEM, map=[1, 2], max_parallel=1, reads={"sales": read}), **NEW)
+    site.publish("w", writes(ITEM, map=[1, 2], max_parallel=1, reads={"sales": read}))
     run = site.play("w", 1)
     site.put_some({"day=0": "zero"})
     for day in (1, 2):
@@ -235,7 +234,7 @@ def test_a_map_that_reads_what_its_elements_write_is_repaired_as_a_whole(is_new_
 
 def test_an_accepted_date_stays_current_until_the_next_change():
     site = TableSite()
-    site.publish("report", reads(TODAY), Task("mail", Shell("true"), ("report",)), **NEW)
+    site.publish("report", reads(TODAY), Task("mail", Shell("true"), ("report",)))
     run = site.play("report", 1, None, None)
     site.put_some({"day=1": "one"})
     site.do(AcceptDates(site.now, "report", (1,), 2**62, ()))
@@ -248,7 +247,7 @@ def test_an_accepted_date_stays_current_until_the_next_change():
 def test_a_trial_outdates_nothing_and_needs_no_tick():
     site = load_and_report(TODAY)
     site.play("report", 1, None)
-    site.trial("trial", writes("day=1"), name="load", **NEW)
+    site.trial("trial", writes("day=1"), name="load")
     site.lead()
     site.succeed(site.attempt_of("trial"), {"day=1": "tried"})
     assert (site.state("trial"), site.outdated()) == ("SUCCEEDED", [])
@@ -263,13 +262,13 @@ def test_a_run_by_hand_fails_if_it_changes_a_partition_of_a_date(how, text):
     site, name = TableSite(), "load"
     site.publish("inner", writes("*"))
     task = Task("call", StartWorkflow("inner")) if how == "in a sub-run" else writes("*")
-    site.publish(name, task, atomic=how == "atomic", **NEW)
+    site.publish(name, task, atomic=how == "atomic")
     site.play(name, 0)
     site.succeed(*site.attempts, {"day=1": "one"})
     if how == "after a put":
         site.put_some({"day=1": "fixed"})
     if how == "renamed":
-        site.publish(name := "newer", task, renamed_from="load", **NEW)
+        site.publish(name := "newer", task, renamed_from="load")
     before, run = site.table(), start_by_hand(site, name)
     (key,) = site.attempts
     writer = site.attempts[key].run
@@ -289,7 +288,7 @@ def test_a_run_by_hand_fails_if_it_changes_a_partition_of_a_date(how, text):
 )
 def test_other_runs_by_hand_may_write(workflow, mark, texts):
     site = load_and_report(TODAY)
-    site.publish("another", writes("*"), **NEW)
+    site.publish("another", writes("*"))
     for _ in range(2):
         site.succeed(site.attempt_of(run := start_by_hand(site, workflow, mark)), texts)
         assert site.state(run) == "SUCCEEDED"
@@ -298,7 +297,7 @@ def test_other_runs_by_hand_may_write(workflow, mark, texts):
 
 def test_a_given_day_does_not_excuse_a_name_from_the_tick():
     site = TableSite()
-    site.publish("load", writes("year={{ tick.year }}"), **NEW)
+    site.publish("load", writes("year={{ tick.year }}"))
     site.play("load", 1, {"year=1970": "one"})
     run = start_by_hand(site, mark=GIVEN_DAY)
     site.succeed(site.attempt_of(run), {"year=1970": "other"})
@@ -312,9 +311,8 @@ def test_a_run_by_hand_may_write_a_day_that_was_dropped():
     assert site.table() == {"day=1": "other"}
 
 
-@pytest.mark.parametrize("rules", [0, 3])
-def test_a_run_by_hand_is_no_reload_and_readers_warn(rules):
-    site = load_and_mail(data_rules=rules)
+def test_a_run_by_hand_is_no_reload_and_readers_warn():
+    site = load_and_mail()
     play(site, "w", 1, "december")
     mailed(site, 1)
     site.end(run := start_by_hand(site, "w"), change("january"))

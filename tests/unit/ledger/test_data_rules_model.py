@@ -117,7 +117,7 @@ class History:
     def __init__(self, shape, seed):
         self.shape, self.random, self.site = shape, random.Random(seed), DaySite()
         for name, (tasks, options) in (shape.called | shape.workflows).items():
-            self.site.publish(name, *tasks, data_rules=3, **options)
+            self.site.publish(name, *tasks, **options)
         self.source = {}
         #: The newest run of each workflow and date.
         self.runs = {}

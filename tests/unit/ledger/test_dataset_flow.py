@@ -87,7 +87,8 @@ def test_plan_and_run_warn_of_what_a_reader_may_miss(site, cause):
         assert site.given(run) == ["tuesday"]
 
 
-def test_a_reader_from_before_the_upgrade_gets_the_latest_if_its_version_is_gone(site):
+def test_a_reader_from_before_the_upgrade_gets_the_latest_if_its_version_is_gone():
+    site = Site(version=15)
     site.publish("w", writer(), reader())
     site.queries().database.execute("INSERT INTO earlier_version VALUES ('w', 1)")
     run = play(site, "w", 1, "monday", None)
@@ -335,7 +336,8 @@ def test_only_its_own_run_can_put_between_two_writers(site):
         assert f"run {holder} hasn't finished writing dataset shop" in str(refusal)
 
 
-def test_a_put_only_warns_a_run_from_before_the_upgrade(site):
+def test_a_put_only_warns_a_run_from_before_the_upgrade():
+    site = Site(version=15)
     holder, _ = hold(site)
     site.queries().database.execute("INSERT INTO earlier_version VALUES ('w', 1)")
     assert site.put("other") == (2, True)

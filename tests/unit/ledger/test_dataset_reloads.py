@@ -211,7 +211,8 @@ def test_a_retry_sees_a_correction_and_names_the_reader_that_did_not():
 def test_a_function_that_skips_its_writer_and_reads_a_later_date_fails(
     date, calls, wrong, is_earlier
 ):
-    site, driver = Site(), Task("main", Python("m:main"), dynamic="driver", slots=0)
+    site = Site(version=15 if is_earlier else None)
+    driver = Task("main", Python("m:main"), dynamic="driver", slots=0)
     load_and_mail(driver, writer(dynamic="called"), reader(dynamic="called"), site=site)
     if is_earlier:
         site.queries().database.execute("INSERT INTO earlier_version VALUES ('w', 1)")

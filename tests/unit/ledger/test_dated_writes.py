@@ -39,10 +39,10 @@ class Tables(TableSite):
 
     def __init__(self, *tasks, shape="plain", version=None):
         super().__init__(version=version)
-        options = {"data_rules": 3, "atomic": "atomic" in shape}
+        options = {"atomic": "atomic" in shape}
         if "sub" in shape:
             self.publish("inner", *tasks, **options)
-            self.publish("w", Task("sub", StartWorkflow("inner")), data_rules=3)
+            self.publish("w", Task("sub", StartWorkflow("inner")))
         else:
             self.publish("w", *tasks, **options)
 
@@ -112,7 +112,7 @@ def test_an_older_date_leaves_a_partition_alone_and_outdates_the_later_one(shape
 @pytest.mark.parametrize("shape", SHAPES)
 def test_an_older_date_keeps_its_snapshot_for_its_own_readers(shape):
     site = Tables(task(dataset="shop", replace=True), writer("clean"), shape=shape)
-    site.publish("mail", reader(), schedule=Schedule(after=("w",)), data_rules=3)
+    site.publish("mail", reader(), schedule=Schedule(after=("w",)))
     site.run(5, "friday", "+clean")
     site.run(1, "monday", "+clean")
     assert (site.latest()[1], site.outdated()) == ("friday+clean", [("w", 5)])
@@ -125,7 +125,7 @@ def test_an_older_date_keeps_its_snapshot_for_its_own_readers(shape):
 
 def test_a_follower_changes_the_snapshot_of_its_own_date():
     site = Tables(task(dataset="shop", replace=True))
-    site.publish("clean", writer(), schedule=Schedule(after=("w",)), data_rules=3)
+    site.publish("clean", writer(), schedule=Schedule(after=("w",)))
     for date, text in (5, "friday"), (1, "monday"):
         site.run(date, text)
         site.run(date, "+clean", workflow="clean")
@@ -135,7 +135,7 @@ def test_a_follower_changes_the_snapshot_of_its_own_date():
 
 def test_a_later_date_that_only_adds_hides_no_replacement():
     site = Tables(task(dataset="shop", replace=True))
-    site.publish("hourly", writer(), data_rules=3)
+    site.publish("hourly", writer())
     site.run(5, "+rows", workflow="hourly")
     site.run(1, "compacted")
     assert (site.latest()[1], site.outdated()) == ("compacted", [])
@@ -143,7 +143,7 @@ def test_a_later_date_that_only_adds_hides_no_replacement():
 
 def test_the_dates_of_a_deleted_workflow_hide_nothing():
     site = Tables(task("*", replace=True), SNAPSHOT)
-    site.publish("new", task("*", replace=True), SNAPSHOT, data_rules=3)
+    site.publish("new", task("*", replace=True), SNAPSHOT)
     site.run(5, {"day=0": "old"}, "old")
     site.do(DeleteWorkflow(site.now, "w"))
     site.run(1, {"day=0": "new"}, "new", workflow="new")
@@ -152,7 +152,7 @@ def test_the_dates_of_a_deleted_workflow_hide_nothing():
 
 def test_an_earlier_backfill_of_another_workflow_does_not_spare_the_latest_date():
     site = Tables(task(dataset="shop", replace=True))
-    site.publish("history", task(dataset="shop", replace=True), data_rules=3)
+    site.publish("history", task(dataset="shop", replace=True))
     site.run(5, "same")
     site.run(1, "same", workflow="history")
     assert site.outdated() == []
@@ -264,7 +264,7 @@ def test_a_writer_that_changes_nothing_still_depends_on_its_base():
 @pytest.mark.parametrize("shape", SHAPES)
 def test_what_a_date_no_longer_writes_disappears_or_goes_back_to_an_earlier_date(shape):
     site = Tables(task("*", replace=True), shape=shape)
-    site.publish("report", reads("day=9"), data_rules=3)
+    site.publish("report", reads("day=9"))
     site.run(1, {"day=1": "one"})
     site.run(2, {"day=1": "stray", "day=2": "two", "day=9": "typo"})
     site.play("report", 9, None)
@@ -276,15 +276,13 @@ def test_what_a_date_no_longer_writes_disappears_or_goes_back_to_an_earlier_date
 def test_the_partitions_of_a_vanished_element_go_before_the_next_task_starts(params, left):
     site = Tables(task(ITEM, replace=True, map=[2, 1]), reads("*", dataset="sales@latest"))
     site.run(1, {"day=2": "b"}, {"day=1": "a"}, None)
-    site.publish(
-        "w", task(ITEM, replace=True, map=[2]), reads("*", dataset="sales@latest"), data_rules=3
-    )
+    site.publish("w", task(ITEM, replace=True, map=[2]), reads("*", dataset="sales@latest"))
     assert sorted(site.seen(site.run(1, {"day=2": "b"}, params=params))[0]) == left
 
 
 def test_a_dynamic_run_starts_without_the_calls_of_its_dates_earlier_run():
     site = WritersSite()
-    site.publish("w", *CALLER, data_rules=3)
+    site.publish("w", *CALLER)
     for calls, sizes in (["d=1", "d=1", "d=2"], {"d=1": 2, "d=2": 1}), (["d=1"], {"d=1": 1}):
         run = site.start("w", 1)
         site.call(run, calls)
@@ -296,7 +294,7 @@ def test_a_dynamic_run_starts_without_the_calls_of_its_dates_earlier_run():
 
 def test_a_late_success_does_not_count_if_its_base_has_changed_below_the_table():
     site = WritersSite()
-    site.publish("w", writes("a/d=1"), data_rules=3)
+    site.publish("w", writes("a/d=1"))
 
     def play(date):
         run = site.start("w", date)
@@ -315,7 +313,7 @@ def test_a_late_success_does_not_count_if_its_base_has_changed_below_the_table()
 
 def test_a_summary_comes_after_the_ticks_that_it_has_waited_for():
     site = Tables(task("day=0"))
-    site.publish("compact", task("day=0"), data_rules=3)
+    site.publish("compact", task("day=0"))
     for date in 1, 2, 3:
         site.run(date, ("day=0", str(date)))
     run = site.begin(1, "compact")
@@ -327,14 +325,14 @@ def test_a_summary_comes_after_the_ticks_that_it_has_waited_for():
 def test_a_renamed_task_does_not_double_its_rows():
     site = Tables(task("*"))
     site.run(1, {"day=1": "a", "day=2": "stray"})
-    site.publish("w", task("*", name="fetch"), data_rules=3)
+    site.publish("w", task("*", name="fetch"))
     site.run(1, ("day=1", "a"))
     assert site.table() == {"day=1": "a"}
 
 
 def test_writers_of_a_folder_and_of_a_partition_in_it_take_turns():
     site = Tables(task(TODAY, replace=True))
-    site.publish("eu", task(f"{TODAY}/region=eu", replace=True), data_rules=3)
+    site.publish("eu", task(f"{TODAY}/region=eu", replace=True))
     for first, second in ("w", "eu"), ("eu", "w"):
         runs = [site.begin(1, first), site.begin(1, second), site.begin(10, second)]
         assert site.running() == runs[::2]
@@ -347,7 +345,7 @@ def test_writers_of_a_folder_and_of_a_partition_in_it_take_turns():
 @pytest.mark.parametrize("by", ["put", "run without a date"])
 def test_a_rebuild_neither_drops_nor_doubles_a_write_without_a_date(by):
     site = Tables(task("*"))
-    site.publish("other", task("*"), data_rules=3)
+    site.publish("other", task("*"))
 
     def add(rows):
         text = site.table().get("month=1", "") + rows
@@ -373,7 +371,7 @@ def test_a_rebuild_neither_drops_nor_doubles_a_write_without_a_date(by):
 @pytest.mark.parametrize("by", ["a person", "a date"])
 def test_the_files_of_a_base_outlive_their_version_and_go_with_the_partition(by):
     site = Tables(task("month=1"))
-    site.publish("tidy", task("*", allow_empty=True), data_rules=3)
+    site.publish("tidy", task("*", allow_empty=True))
     for date in range(1, 30):
         site.run(date, ("month=1", "x"))
     site.now += 10**10
@@ -424,7 +422,7 @@ def test_emptying_all_that_a_task_names_needs_allow_empty(case, allow_empty):
 
 def test_a_new_empty_day_passes_and_so_does_deleting_an_old_one():
     site = Tables(task(TODAY, replace=True))
-    site.publish("tidy", task("*"), data_rules=3)
+    site.publish("tidy", task("*"))
     for date, text in (1, "a"), (2, "b"), (3, ""):
         site.run(date, {f"day={date}": text})
     site.run(4, {"day=1": None}, workflow="tidy")

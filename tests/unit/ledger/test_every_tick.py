@@ -5,13 +5,11 @@ from datetime import datetime
 from unittest.mock import Mock
 
 import pytest
-from grampus.ledger.tick_windows.earlier_ticks import judge_earlier_ticks, list_earlier_schedules
 
 from grampus.api.definitions.schedule_changes import describe_schedule_changes
 from grampus.api.routes.runs.starts import StartRequest, submission
-from grampus.domain.schedules.defaults import with_tick_rules
 from grampus.domain.tracking.metric_lines import StreamReader
-from grampus.domain.workflow import DatasetWrite, Param, Schedule, Shell, Task, Workflow
+from grampus.domain.workflow import Param, Schedule, Shell, Task, Workflow
 from grampus.ledger.date_states.states import read_states
 from grampus.ledger.runs.queries.windows import find_window
 from grampus.ledger.runs.tick_uses import read_tick_use
@@ -43,13 +41,9 @@ def per(period="day", *names, **more):
 
 
 class Site(Dates):
-    """Begins on Friday, November 20, at 12:00, and publishes as the API does."""
+    """Begins on Friday, November 20, at 12:00."""
 
-    is_upgraded = True
     failing = ()
-
-    def apply(self, flow):
-        super().apply(with_tick_rules(flow) if self.is_upgraded else flow)
 
     def on_attempt(self, workflow, tick, task):
         return (workflow, text(tick)) not in self.failing
@@ -102,50 +96,6 @@ def test_dates_queue_and_catch_up(monkeypatch, task, options, after_slow_run, af
         move(site, "11-22T07:00")
         assert site.ticks() == expected
         assert len(site.attempts) == 1
-
-
-def test_a_schedule_from_before_the_upgrade_skips_until_it_is_published_again(site):
-    site.is_upgraded = False
-    site.add("load", cron(), EXACT)
-    site.outage("11-21T07:00")
-    site.is_upgraded = True
-    site.add("load", cron(), EXACT)
-    site.outage("11-21T19:00")
-    assert site.ticks() == ["21 06:00", "21 12:00", "21 18:00"]
-
-
-def test_a_condition_and_the_plan_say_what_publishing_again_changes(site):
-    site.is_upgraded = False
-    site.add("load", cron(), EXACT)
-    site.add("check", cron(), PLAIN)
-    site.add("summary", per())
-    site.add("report", None, *waiting("load", period="yesterday"))
-
-    def listed():
-        names = list_earlier_schedules(site.queries(), None)
-        return {name for name in names if judge_earlier_ticks(site.queries(), name)}
-
-    assert listed() == {"load", "summary", "report"}
-    site.is_upgraded = True
-    site.add("load", cron(missed="latest"), EXACT)
-    assert site.remarks("load") == ["the ticks of load queue (`overlap: skip` before)"]
-    assert listed() == {"summary", "report"}
-
-
-@pytest.mark.parametrize(("zone", "collides"), [("", True), ("%z", False)])
-def test_a_condition_names_published_partitions_that_collide_when_the_clocks_go_back(
-    site, zone, collides
-):
-    hour = f"hour={{{{ tick.end | strftime('%Y-%m-%dT%H{zone}') }}}}"
-    writes = {"clicks": DatasetWrite("out", partitions=(hour,), replace=True)}
-    site.is_upgraded = False
-    hourly = cron("0 * * * *", overlap="queue", missed="all")
-    site.add("load", hourly, Task("load", Shell("load"), writes=writes))
-    condition = judge_earlier_ticks(site.queries(), "load")
-    assert (condition is not None) == collides
-    if collides:
-        assert "tasks.load.writes" in condition.cause
-        assert "add %z" in condition.remedy
 
 
 def test_a_workflow_that_has_read_its_tick_stays_dated_under_a_new_name(site):

@@ -9,7 +9,6 @@ from grampus.domain.airflow.tasks import airflow_task
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState, TaskState, Value
 from grampus.domain.validation.workflow import check_workflow
-from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import (
     Airflow,
     Length,
@@ -24,6 +23,7 @@ from grampus.ledger.airflow.commands import DeclareEnding
 from grampus.ledger.airflow.queries import find_runs, read_position, read_states, read_xcoms
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.pools.commands import SetPool
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.ledger.runs import commands as c
 from grampus.ledger.runs.flow_commands import CancelTask, CollectMap, SetTask, SubmitPart
 from grampus.scheduler.core.waiting_reasons.explain import explain
@@ -259,7 +259,7 @@ def test_max_active_tasks_limits_each_run():
 
 
 def test_only_new_workers_get_airflow_tasks():
-    assert needed_definitions(task("a")) == 9
+    assert needed_for_task(task("a")) == 9
 
 
 @pytest.mark.parametrize(

@@ -12,9 +12,9 @@ from grampus.domain.cache.entries import (
     KeyParts,
 )
 from grampus.domain.cache.keys import key_of, key_parts
-from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.cache.queries import read_entries
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.ledger.run_warnings.commands import AnnotateAttempt
 from grampus.ledger.runs.commands import DeleteRun
 from grampus.sdk.loading.load import load
@@ -91,6 +91,6 @@ def test_inputs_within_the_limits_have_a_part_each():
 def test_a_cached_task_waits_for_new_servers_and_workers_and_can_be_exported(cache, tmp_path):
     task = Task("a", Shell("true"), cache=cache)
     workflow = Workflow("flow", (task,))
-    assert needed_definitions(task) == 9
+    assert needed_for_task(task) == 9
     (tmp_path / "flow.yaml").write_text(dump(workflow))
     assert repr(load(tmp_path / "flow.yaml")[0].workflow.tasks[0].cache) == repr(cache)

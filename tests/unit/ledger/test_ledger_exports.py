@@ -8,12 +8,12 @@ from grampus.domain.access.roles import ADMIN, Grant, Role
 from grampus.domain.access.visible import Visible
 from grampus.domain.resources.quota import TeamRules
 from grampus.domain.values.export import export_workflow
-from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Python, Shell, Task, Workflow
 from grampus.ledger.access.commands import GrantRole
 from grampus.ledger.isolation.queries import team_of_run
 from grampus.ledger.outputs.commands import SubmitExport
 from grampus.ledger.outputs.exports import MAX_ACTIVE, export_inputs, find_export
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.ledger.quotas.owners import read_owner
 from grampus.ledger.reservations.commands import ReserveGroups
 from grampus.ledger.runs.commands import ApplyWorkflow, SubmitRun, pack_definition
@@ -81,7 +81,7 @@ def test_its_task_gets_no_secrets_and_a_worker_that_knows_it():
     (task,) = export_workflow(Workflow("w", ()), maker, "g", "csv").tasks
     assert (task.env, task.secrets) == ({"_GRAMPUS_IMPORT_PATH": "src"}, ())
     assert (task.image, task.mounts, task.requires) == ("own", ("/opt",), ("pandas",))
-    assert (needed_definitions(task), task.priority) == (14, 0)
+    assert (needed_for_task(task), task.priority) == (14, 0)
     shell = replace(maker, action=Shell("true"))
     (task,) = export_workflow(Workflow("w", ()), shell, "g", "csv").tasks
     assert (task.image, task.mounts, task.requires) == (None, (), ())

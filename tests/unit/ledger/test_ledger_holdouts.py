@@ -4,13 +4,13 @@ import pytest
 from msgspec.structs import asdict
 
 from grampus.domain.access.roles import Grant, Role
-from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import HOLDOUT_CALL, Python, Task, Workflow
 from grampus.ledger.access.commands import GrantRole
 from grampus.ledger.holdouts.commands import RecordScore, SubmitHoldoutRun
 from grampus.ledger.holdouts.queries import choose_group, list_waiting, read_holdout_note
 from grampus.ledger.isolation.queries import team_of_run
 from grampus.ledger.models.commands import AddVersionWithHoldout
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.ledger.reservations.commands import ReserveGroups
 from grampus.ledger.runs.commands import pack_definition
 from grampus.ledger.services.queries.preflights import list_preflights
@@ -81,4 +81,4 @@ def test_the_run_has_the_narrowest_team_of_its_model_and_is_not_the_last(model, 
 
 @pytest.mark.parametrize(("call", "version"), [(HOLDOUT_CALL, 12), ("own:predict", 0)])
 def test_a_holdout_waits_for_an_upgraded_worker(call, version):
-    assert needed_definitions(Task("a", Python(call))) == version
+    assert needed_for_task(Task("a", Python(call))) == version

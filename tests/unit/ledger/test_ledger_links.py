@@ -319,7 +319,7 @@ def test_a_sub_run_that_runs_again_alone_does_not_renew_its_parent(world):
 def test_rerunning_an_unrelated_task_leaves_a_date_outdated(world, failing):
     """An optional task has given up or failed, and the tasks behind it stay as they are."""
     world.add("load", at(2))
-    ready = Task("ready", Wait(after="load", strict=True), optional=True, timeout=1)
+    ready = Task("ready", Wait(after="load"), optional=True, timeout=1)
     check = Task("check", Shell("x"), after=("ready",), optional=True)
     send, free = Task("send", Shell("x"), after=("check",)), Task("free", Shell("x"))
     world.add("report", at(2), ready, check, send, free)

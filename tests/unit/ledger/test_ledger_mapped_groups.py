@@ -7,9 +7,9 @@ import pytest
 from grampus.domain.airflow.requests import ReadStates
 from grampus.domain.run import TaskState
 from grampus.domain.validation.workflow import check_workflow
-from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Length, Workflow
 from grampus.ledger.airflow.queries import read_states
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.ledger.runs import commands as c
 from grampus.ledger.runs.apply import mapped_groups, maps
 from grampus.ledger.runs.flow_commands import CancelTask, CollectMap, FillMap, SetTask, SubmitPart
@@ -237,7 +237,7 @@ def test_a_worker_runs_a_limited_number_of_tasks_without_a_slot(options):
     "new", [grouped("a"), task("a", max_per_dag=1), task("a", max_per_run=1), task("a", slots=0)]
 )
 def test_older_workers_never_get_them(new):
-    assert needed_definitions(new) == 10
+    assert needed_for_task(new) == 10
 
 
 @pytest.mark.parametrize(

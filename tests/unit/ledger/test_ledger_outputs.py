@@ -6,11 +6,9 @@ from unittest.mock import Mock
 import pytest
 
 from grampus.domain.cache.entries import CachedResult
-from grampus.domain.definition.feature_versions import SPLIT_VERSION
-from grampus.domain.run import EXPIRED_FILES, IN_MEMORY_LIMIT, AttemptState, Value
-from grampus.domain.training.job_files import MAX_KEPT
+from grampus.domain.run import EXPIRED_FILES, AttemptState, Value
 from grampus.domain.training.outcome import KeptFiles
-from grampus.domain.workflow import Retry, Shell, Task
+from grampus.domain.workflow import Shell, Task
 from grampus.ledger.alerts.commands import AddAlertRule
 from grampus.ledger.alerts.events import AlertRaised
 from grampus.ledger.cache.queries import read_columns
@@ -25,7 +23,6 @@ from grampus.ledger.outputs.queries import next_release
 from grampus.ledger.runs.commands import CancelRun, DeleteRun, RetryRun
 from grampus.ledger.runs.events import TaskReady
 from grampus.ledger.runs.flow_commands import SubmitPart
-from grampus.ledger.runs.large_inputs import definitions_for
 from grampus.ledger.runs.queries.work.tracking import file_archives, files_of_attempt
 from grampus.protocol import Report
 from grampus.scheduler.workers.reports import ReportWriter
@@ -65,23 +62,10 @@ def test_a_list_keeps_its_elements_as_long_as_any_run_has_it():
 
 
 def report_split_archive(book, state=AttemptState.SUCCEEDED, **more):
-    """Ends the first attempt, and returns what each task that became ready needs of its worker."""
     files = KeptFiles(FILES, 2_000_000, 1)
     report = Report(1, 1, state, 5, 0, files=files, parts=bytes.fromhex(ELEMENT), **more)
     writer = ReportWriter(Mock(), Mock(now=lambda: 5))
-    book.events.clear()
     book.do(*writer._keep_parts(report), writer._command(report, 5))
-    return {each.task: each.definitions for each in book.events if isinstance(each, TaskReady)}
-
-
-def test_the_attempt_after_a_split_archive_needs_a_worker_that_can_read_it():
-    book = Book(Task("a", Shell("x"), env={MAX_KEPT: "1"}, retry=Retry(1)))
-    book.submit("r1")
-    book.start("r1")
-    assert report_split_archive(book, AttemptState.FAILED, cause="stall") == {"a": SPLIT_VERSION}
-    assert list(book.queries.database.query("SELECT cause, hash FROM outcome")) == [
-        ("stall", FILES)
-    ]
 
 
 def test_a_split_archive_keeps_its_parts_as_long_as_any_attempt_has_it():
@@ -89,12 +73,8 @@ def test_a_split_archive_keeps_its_parts_as_long_as_any_attempt_has_it():
     book = Book(Task("a", Shell("x"), mlflow=True), reader, Task("c", Shell("x"), after=("a",)))
     book.submit("r1")
     book.start("r1")
-    needs = report_split_archive(book)
+    report_split_archive(book)
     assert needed_at(book, 100) == [ELEMENT, FILES]
-    # Workers of earlier releases can't read it.
-    assert [needs[task] == SPLIT_VERSION for task in "bc"] == [True, False]
-    graph, db = book.queries.graph(*book.queries.run_inputs("r1")[:2]), book.queries.database
-    assert [definitions_for(db, graph, "r1", n) == SPLIT_VERSION for n in (1, 2)] == [True, False]
     book.do(CancelRun(101, "r1", "ada"))
     book.do(DeleteRun(102, "r1"))
     assert needed_at(book, 103) == []
@@ -199,22 +179,6 @@ def test_a_rerun_without_its_inputs_is_refused_with_a_fix_that_works(rerun):
     assert "--from a" in refused(files.do(rerun("b")), "conflict")
     assert starts(files, "c")
     assert starts(expired(reader("a"), Task("b", Shell("x"), after=("a",))), "b")
-
-
-@pytest.mark.parametrize(
-    ("size", "element", "waits"),
-    [(IN_MEMORY_LIMIT, 0, False), (IN_MEMORY_LIMIT + 1, 0, True), (9, 5, False), (9, 99, True)],
-)
-def test_only_readers_of_large_inputs_need_a_new_worker(size, element, waits):
-    reads = Task("b", Shell("echo {{ tasks.a.output }}"), after=("a",))
-    book = Book(Task("a", Shell("x")), reads, Task("c", Shell("x"), after=("a",)))
-    if element:
-        book.do(KeepListed(1, "r1", 0, LIST, (ELEMENT,)))
-        sql = "INSERT INTO output (run, task, encoding, blob, size) VALUES (?, ?, 'pickle', ?, ?)"
-        book.queries.database.execute(sql, ("r1", 5, ELEMENT, element))
-    finish(book, "r1", 1, Value("pickle", None, LIST, size))
-    ready = {e.task: e.definitions == 9 for e in book.events if isinstance(e, TaskReady)}
-    assert ready == {"b": waits, "c": False}
 
 
 def test_a_full_disk_raises_an_alert():

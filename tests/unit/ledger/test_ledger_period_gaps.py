@@ -17,7 +17,7 @@ def world(monkeypatch):
 
 
 def report(world, tick=None, after="load", day="11-03", **more):
-    more = {"period": "yesterday", "tick_rules": not more.get("newest")} | more
+    more = {"period": "yesterday"} | more
     world.add("report", None, *waiting(after, tick, **more))
     return world.run_for("report", f"{day} 07:00")
 
@@ -41,7 +41,6 @@ def test_a_failed_tick_counts_until_it_is_repaired(world, after, repair):
     failed = fail_morning(world)
     assert f"grampus run retry {failed}" in obstacle(world, after=after)
     assert not obstacle(world, after=after, newest=True)
-    assert not obstacle(world, after=after, tick_rules=False)
     patient = report(world, "all", after)
     assert failed in world.ready(patient)[1]
     if repair == "retry":

@@ -10,9 +10,9 @@ from grampus import cron, shell, task, template, workflow
 from grampus.api.routes.runs.starts import StartRequest, submission
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.validation.workflow import finish
-from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Param, Python, Schedule, StartWorkflow, Task, Wait, Workflow
 from grampus.errors import UsageError
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.ledger.runs.commands import (
     DeleteWorkflow,
     Refusal,
@@ -187,7 +187,7 @@ def test_a_deleted_workflow_begins_anew(world):
 
 
 def test_only_current_workers_get_the_template():
-    assert needed_definitions(CATCHING_UP) == 13
+    assert needed_for_task(CATCHING_UP) == 13
 
 
 @pytest.mark.parametrize(
@@ -334,7 +334,7 @@ def test_a_date_cannot_run_while_a_later_one_is_loading_it(world, failed, how):
 
 @pytest.mark.parametrize("loader", [CATCHING_UP, LOAD])
 def test_ticks_that_load_from_it_take_turns(world, loader):
-    world.plan_by(at(2, tick_rules=True), loader)
+    world.plan_by(at(2), loader)
     world.backfill("load", "11-01", "11-03", max_parallel=3)
     assert len(world.attempts) == (1 if loader is CATCHING_UP else 3)
     world.finish()

@@ -16,9 +16,9 @@ from grampus.domain.flow.conditions import Scope
 from grampus.domain.flow.partitions import name_partitions
 from grampus.domain.graph import canonical, read_by_servers
 from grampus.domain.validation.datasets import mapped_writer_hints
-from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import DatasetRead, DatasetWrite, Shell, Task, Workflow
 from grampus.errors import InvalidInput
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.sdk.loading.load import to_yaml
 from tests.unit.sdk.test_dataset_options import loaded, one_task
 
@@ -47,7 +47,7 @@ def test_keys_become_entries_that_need_a_new_worker(tmp_path, fields, key, parti
     found = one_task(tmp_path, fields)
     (task,) = found.tasks
     assert {k: x.partitions for k, x in (task.reads | task.writes).items()} == {key: partitions}
-    assert needed_definitions(task) == 13
+    assert needed_for_task(task) == 13
     assert loaded(tmp_path, to_yaml(found)) == found
 
 
@@ -100,9 +100,7 @@ def test_a_written_partition_leaves_the_inherited_reads():
 
 
 def in_format_3(tmp_path, fields, defaults=""):
-    text = (
-        f"workflow: w\ndata_rules: 3\ndefaults: {{{defaults}}}\ntasks:\n  a: {{shell: x, {fields}}}"
-    )
+    text = f"workflow: w\ndefaults: {{{defaults}}}\ntasks:\n  a: {{shell: x, {fields}}}"
     return loaded(tmp_path, text).tasks[0]
 
 

@@ -145,7 +145,7 @@ def test_each_element_of_a_running_balance_reads_what_the_last_one_wrote(atomic)
     site = TableSite()
     site.put_some({"day=0": "zero", "day=2": "old"})
     task = balance("{{ item }}", "{{ item - 1 }}", map=[1, 2], max_parallel=1)
-    site.publish("w", task, data_rules=3, atomic=atomic)
+    site.publish("w", task, atomic=atomic)
     run = site.start("w", 1)
     assert given_to(site, run) == {"sales": [], "sales@read": ["day=0"]}
     site.succeed(site.attempt_of(run), {"day=1": "one"})
@@ -158,7 +158,7 @@ def test_each_element_of_a_running_balance_reads_what_the_last_one_wrote(atomic)
 
 def test_only_what_it_writes_is_claimed():
     site = TableSite()
-    site.publish("w", balance("{{ params.date }}", "{{ params.before }}"), data_rules=3)
+    site.publish("w", balance("{{ params.date }}", "{{ params.before }}"))
     assert "there is no dataset sales" in given_to(site, site.start("w", 1))
     site.put_some({"day=0": "zero"})
     assert "sales has no day=1" in given_to(site, site.start("w", 2))
@@ -167,7 +167,7 @@ def test_only_what_it_writes_is_claimed():
 def test_it_fails_with_an_earlier_writer_of_its_run():
     site = TableSite()
     tasks = balance(1, 0, "first", allow_missing=True), balance(2, 1, "second")
-    site.publish("w", *tasks, data_rules=3, on_failure="continue")
+    site.publish("w", *tasks, on_failure="continue")
     run = site.start("w", 1)
     assert given_to(site, run) == {"sales": [], "sales@read": []}
     site.end(run, state=AttemptState.FAILED)
@@ -187,7 +187,7 @@ PANDAS = "day=2026-03-07 00:00:00.000000"
 
 
 def assigned_to(site, *tasks, **options):
-    site.publish(name := f"w{len(site.log)}", *tasks, data_rules=3, **options)
+    site.publish(name := f"w{len(site.log)}", *tasks, **options)
     run = site.start(name, 1)
     site.lead()
     return read_assigned(site.queries(), site.graph_of(run), run, 0)

@@ -339,7 +339,7 @@ def test_a_notebook_waits_for_a_worker_with_jupyter() -> None:
 
 
 def test_a_task_says_which_worker_is_too_old_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(graph_cache, "needed_definitions", lambda task, may_miss: newest())
+    monkeypatch.setattr(graph_cache, "needed_definitions", lambda task: newest())
     world = a_world(Task("a", Shell("x")), slots=2)
     world.pending.append(WorkerConnected(world.session, definitions=newest() - 1))
     world.turn()

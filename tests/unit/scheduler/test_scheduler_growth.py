@@ -5,10 +5,9 @@ import sys
 
 from benchmarks import placement
 from grampus.domain.graph import references_of
-from grampus.domain.required_version import NEW_FEATURES, newest_used
 from grampus.domain.secrets.secret_names import secret_names
 from grampus.domain.worker_task import needed_definitions
-from grampus.domain.workflow import Python, Shell, Task, Workflow
+from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.runs.graph import Graph
 from grampus.scheduler.workers.assignments import _used_tasks
 
@@ -39,13 +38,6 @@ def test_placing_a_task_while_a_new_leader_waits_for_workers(monkeypatch):
         assert cluster.scheduler.booked.missing
         lines.append(executed_lines(cluster.measure))
     assert lines[1] < 1.5 * lines[0]
-
-
-def test_a_task_is_not_checked_for_features_of_which_it_has_no_trace():
-    for action in (Shell("true"), Python("flows:load")):
-        task = Task("a", action, env={"A": "b"})
-        for_all = executed_lines(newest_used, NEW_FEATURES, Workflow("w", (task,)))
-        assert executed_lines(needed_definitions, task) < for_all / 4
 
 
 def test_finding_the_inputs_of_a_task():

@@ -135,7 +135,7 @@ def test_a_new_field_of_an_invocation_is_considered_for_the_key():
         {"name": "b"}, {"action": Shell("false")}, {"env": {"A": "1"}}, {"cwd": "sub"},
         {"group": "gpu"}, {"slots": 2}, {"python": "python3.12"},
         {"resources": Resources(gpu=1)}, {"secrets": ("key",)}, {"connections": ("db",)},
-        {"files": ("*.csv",)}, {"image": "debian"}, {"mounts": ("/data",)}, {"strict": True},
+        {"files": ("*.csv",)}, {"image": "debian"}, {"mounts": ("/data",)},
         {"labels": {"zone": ("a",)}}, {"spark": "local"}, {"cache": HOUR},
     ],
     ids=lambda option: next(iter(option)),

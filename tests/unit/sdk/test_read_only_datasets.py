@@ -7,9 +7,9 @@ import pytest
 from grampus import task, workflow
 from grampus.cli.submit import definition
 from grampus.domain.datasets.options import DatasetUse, uses_of, with_normal_folders
-from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import DatasetRead, Shell, Task
 from grampus.errors import UsageError
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.sdk.loading.yaml.file import read_yaml
 from grampus.sdk.tracing.resource_fields import dataset_reads
 
@@ -26,7 +26,7 @@ def test_only_a_read_only_dataset_needs_a_new_worker():
     )
     shared = reader({"folder": Path("in/x/.."), "read_only": True})
     assert list(uses_of(shared)) == [DatasetUse("reads", "shop", "in", True)]
-    assert (needed_definitions(reader("in")), needed_definitions(shared)) == (12, 13)
+    assert (needed_for_task(reader("in")), needed_for_task(shared)) == (12, 13)
 
 
 @pytest.mark.parametrize(

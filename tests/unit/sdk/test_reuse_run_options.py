@@ -8,8 +8,8 @@ import pytest
 
 from grampus.cli.run.processes import print_processes
 from grampus.domain.process_use import MAX_EARLIER, process_use, summarize
-from grampus.domain.worker_task import needed_definitions
 from grampus.errors import InvalidInput
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.scheduler.core.input_locations import InputLocations
 from grampus.scheduler.core.inputs import LiveAttempt, ReadyTask
 from grampus.sdk.answers import Attempt
@@ -57,7 +57,7 @@ def test_the_narrowest_setting_wins_and_only_python_steps_get_it(tmp_path, form)
         expected = next(each for each in (own, workflow, project, "run") if each is not None)
         for task in found.tasks:
             assert task.reuse == (expected if task.name == "step" else False), folder.name
-            assert (needed_definitions(task) == 13) == bool(task.reuse)
+            assert (needed_for_task(task) == 13) == bool(task.reuse)
 
 
 def test_a_file_outside_a_project_shares_too(tmp_path):

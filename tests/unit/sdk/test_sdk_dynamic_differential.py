@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from grampus.domain.worker_task import needed_definitions
 from grampus.errors import InvalidInput, UsageError
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.sdk.loading.load import to_yaml
 from grampus.sdk.loading.yaml.file import read_yaml
 from grampus.tasks.dynamic.exceptions import describe_exception, restore_exception
@@ -130,7 +130,7 @@ def test_the_definition_waits_for_new_workers_and_survives_yaml(tmp_path):
         workflow = module.flow.trace().workflow
     assert [task.name for task in workflow.tasks] == ["flow", "graph", "show", "argument"]
     alone = [replace(task, reuse=False) for task in workflow.tasks if task.name != "graph"]
-    assert set(map(needed_definitions, alone)) == {9}
+    assert set(map(needed_for_task, alone)) == {9}
     (again,), problems = read_yaml(to_yaml(workflow), "flow.yaml")
     assert (again.workflow, problems) == (workflow, [])
 

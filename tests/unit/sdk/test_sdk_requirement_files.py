@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from grampus.domain.worker_task import needed_definitions
 from grampus.errors import InvalidInput
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.sdk.loading.load import load, to_yaml
 from grampus.sdk.tracing.requirement_files import read_requirements
 
@@ -109,10 +109,10 @@ def test_options_keep_their_order_and_then_need_a_worker_that_keeps_it() -> None
     for options in (own, formats):
         workflow = loaded(str(["tool", *options])).workflow
         assert workflow.tasks[0].requires == (*options, "tool")
-        assert needed_definitions(workflow.tasks[0]) == 8
+        assert needed_for_task(workflow.tasks[0]) == 8
         Path("again.yaml").write_text(to_yaml(workflow))
         assert load(Path("again.yaml"))[0].workflow == workflow
-    assert needed_definitions(loaded(str([*own[::-1], "tool"])).workflow.tasks[0]) < 8
+    assert needed_for_task(loaded(str([*own[::-1], "tool"])).workflow.tasks[0]) < 8
     # pip forgets the extra indexes before `--index-url`.
     assert lines(str([own[0], "-i https://b/"])) == ("--index-url https://b/", own[0])
 

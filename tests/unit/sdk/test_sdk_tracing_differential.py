@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from grampus.domain.graph import references_of
-from grampus.domain.worker_task import needed_definitions
 from grampus.errors import InvalidInput
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.sdk.loading.declaring import may_declare_workflow
 from grampus.sdk.loading.load import to_yaml
 from grampus.sdk.loading.yaml.file import read_yaml
@@ -89,7 +89,7 @@ def test_expressions_keep_their_references_and_wait_for_new_workers(tmp_path: Pa
     workflow = trace(tmp_path, 'a = make(1); show(f"{a} {day}" if dry else s)').workflow
     _, make, show = workflow.tasks
     assert (references_of(show).params, show.after) == (("day", "dry", "s"), ("make",))
-    alone = [needed_definitions(replace(task, reuse=False)) for task in (make, show)]
+    alone = [needed_for_task(replace(task, reuse=False)) for task in (make, show)]
     assert alone == [0, 9]
     (again,), problems = read_yaml(to_yaml(workflow), "flow.yaml")
     assert (again.workflow, problems) == (workflow, [])

@@ -9,7 +9,7 @@ import pytest
 from grampus import shell, task, workflow
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import evaluate, render
-from grampus.domain.worker_task import needed_definitions
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.tasks.failure import TaskFailure
 
 
@@ -67,4 +67,4 @@ def test_zip_in_templates():
 
 def test_zip_waits_for_workers_that_know_it():
     found = traced(lambda _: shell("echo {{ zip(params.tables, [1, 2]) }}")).trace().workflow
-    assert needed_definitions(found.tasks[0]) == 8
+    assert needed_for_task(found.tasks[0]) == 8

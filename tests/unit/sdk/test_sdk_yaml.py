@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from msgspec.structs import replace
 
 from grampus.domain.workflow import (
     Http,
@@ -52,7 +51,7 @@ def wrong(text: str) -> list[str]:
 def test_the_example_of_the_contract_is_read() -> None:
     found = read(EXAMPLE)
     retry, env = Retry(2, 10_000), {"A": "1", "B": "b"}
-    assert replace(found, data_rules=0) == Workflow(
+    assert found == Workflow(
         "nightly",
         (
             Task(

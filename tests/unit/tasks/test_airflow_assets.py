@@ -10,8 +10,8 @@ from grampus.domain.airflow.assets import MAX_EXTRA_BYTES, AssetEvent
 from grampus.domain.airflow.dates import dates_of, to_datetime
 from grampus.domain.airflow.facts import DagFacts, FileFacts, Settings, TaskFacts
 from grampus.domain.airflow.tables import REFUSED, likely_failures
-from grampus.domain.worker_task import needed_definitions
 from grampus.errors import InvalidInput
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.sdk.deploying.airflow.assets import asset_notes, check_replaced_schedules
 from grampus.sdk.deploying.airflow.notes import read_variables
 from grampus.sdk.deploying.airflow.translation import Folder, translate
@@ -83,7 +83,7 @@ def test_deploy_names_the_assets_that_nothing_produces():
     assert left_out.startswith("c waits for b,")
     assert orphans.startswith("no task here lists c in")
     assert list(asset_notes(verdicts, Folder(Settings(3), workflows=["c"]))) == [left_out]
-    assert needed_definitions(verdicts[0].workflow.tasks[0]) == 11
+    assert needed_for_task(verdicts[0].workflow.tasks[0]) == 11
 
 
 def test_the_schedule_of_an_unknown_dag_cannot_be_replaced():

@@ -13,12 +13,12 @@ from grampus.tasks.kinds.wait import argv, path_in
 
 
 class Looker:
-    def __init__(self, path, strict=True):
-        self.path, self.strict, self.seen = str(path), strict, ""
+    def __init__(self, path):
+        self.path, self.seen = str(path), ""
 
     def __call__(self):
         """Returns the output, or the name of the exception."""
-        exception, self.seen, output = file_look.look(self.path, self.seen, self.strict)
+        exception, self.seen, output = file_look.look(self.path, self.seen)
         assert not exception.endswith(("Yet", "Grows")) or path_in(self.seen) == self.path
         return exception or output
 
@@ -98,16 +98,11 @@ def test_too_many_files_are_a_failure_with_advice(tmp_path, monkeypatch):
     assert Looker(tmp_path)() == Looker(tmp_path / "*")() == "TooManyFiles"
 
 
-def test_a_stored_wait_keeps_its_meaning(tmp_path):
-    look = Looker(tmp_path, strict=False)
-    assert (look(), look()) == ("StillGrows", look.path)
-
-
 def test_the_program_writes_the_matches(tmp_path):
     found, output = write(tmp_path / "in/é.csv"), tmp_path / "output"
     look = Looker(tmp_path / "in/*.csv")
     look()
-    subprocess.run(argv(look.path, look.seen, True), env={"GRAMPUS_OUTPUT": output}, check=True)
+    subprocess.run(argv(look.path, look.seen), env={"GRAMPUS_OUTPUT": output}, check=True)
     assert json.loads(output.read_text().partition("\n")[2]) == [found]
 
 

@@ -7,9 +7,9 @@ import pytest
 
 from grampus.domain.flow.elements import ITEM_INPUT
 from grampus.domain.run import Value
-from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Python, Task
 from grampus.errors import InvalidInput
+from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.protocol import Invocation
 from grampus.sdk.loading.load import load
 from grampus.tasks.launch import LaunchSettings, prepare
@@ -78,7 +78,7 @@ def tasks_of(tmp_path, text):
 def test_defaults_give_reuse_to_python_tasks_which_then_need_a_new_worker(tmp_path):
     text = "tasks: {a: {python: 'mod:f'}, b: {python: 'mod:f', reuse: false}, c: {shell: 'true'}}"
     tasks = tasks_of(tmp_path, f"defaults: {{reuse: true}}\n{text}")
-    assert [(t.reuse, needed_definitions(t)) for t in tasks] == [(True, 8), (False, 0), (False, 0)]
+    assert [(t.reuse, needed_for_task(t)) for t in tasks] == [(True, 8), (False, 0), (False, 0)]
 
 
 @pytest.mark.parametrize(

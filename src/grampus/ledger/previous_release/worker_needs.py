@@ -94,7 +94,7 @@ class _Definition:
     def needs(self, index: int, may_miss: bool) -> int:
         if index not in self._needs:
             task, marked = self._tasks[index], self._marked[index]
-            needs = [self._of_all, _needed_for_task(task, may_miss)]
+            needs = [self._of_all, needed_for_task(task, may_miss)]
             if isinstance(task.action, Python):
                 needs.append(self._of_python)
             if task.name in self._cleaned and isinstance(task.action, Shell | Python):
@@ -117,7 +117,7 @@ def _needed_for_module(task: Task) -> int:
     return _DATA_OPTIONS if task.cache or task.keep is not None else 0
 
 
-def _needed_for_task(task: Task, may_miss: bool) -> int:
+def needed_for_task(task: Task, may_miss: bool = False) -> int:
     """`may_miss` is true if upstream tasks may have ended without an output."""
     given, least = for_worker(task), 0
     if may_miss:

@@ -46,13 +46,6 @@ def test_the_advice_for_a_gap_does_not_repeat_the_days_that_have_succeeded() -> 
     assert world.ready(run.id)[1].endswith("load --from 2026-11-01 --to 2026-11-03)" + ACCEPT)
 
 
-def test_a_stored_definition_passes_and_says_that_it_did_not_wait() -> None:
-    world = pair(strict=False)
-    assert world.ready(world.run_for("report", "11-01 04:00")) == (
-        "SUCCEEDED", "did not wait: nothing is known of load of 2026-11-01 02:00",
-    )  # fmt: skip
-
-
 def test_allow_missing_passes_without_a_run_but_not_with_a_failed_or_coming_one() -> None:
     world = pair(allow_missing=True)
     assert world.ready(world.run_for("report", "11-01 04:00")) == (
