@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from pydantic import computed_field
+from pydantic import BaseModel, ConfigDict, computed_field
 from starlette.types import Scope
 
 from grampus.api.headers import header_of
-from grampus.api.schemas.base import Answer
 
 
-class GuardedSource(Answer):
+class GuardedSource(BaseModel):
     """Without this field, such a client doesn't say which project a file belongs to."""
+
+    model_config = ConfigDict(defer_build=True)
 
     @computed_field(description="Always true.")  # type: ignore[prop-decorator]
     @property

@@ -125,3 +125,26 @@ def test_a_shared_process_sees_what_the_source_does_not_show(user, name, first, 
     ended = run(user, name, "", flow=UNSEEN.replace("FIRST", first).replace("SECOND", second))
     assert ended.state == ("FAILED" if reason else "SUCCEEDED")
     assert reason in (ended.reason or "")
+
+
+PUBLISHED = """
+from grampus import task, workflow
+@task(reuse=REUSE)
+def double(n): return 2 * n
+@task
+def final(values): return sum(values)
+@workflow(data_rules=3)
+def published(): return final(double.map([1, 2, 3, 4, 5, 6]))
+"""
+
+
+@pytest.mark.parametrize("reuse", ["run", False])
+def test_a_file_that_was_published_with_data_rules_keeps_running(user, monkeypatch, reuse):
+    write_files(user.ground.folder, {f"{reuse}/old.py": PUBLISHED.replace("REUSE", repr(reuse))})
+    with monkeypatch.context() as patch:
+        patch.setenv("GRAMPUS_TASK", "publish")  # Elsewhere, the option is refused.
+        user.client.apply(user.ground.folder / f"{reuse}/old.py")
+    for _ in range(2):
+        ended = user.client.wait(user.client.start("published"), timeout=PATIENCE)
+        assert result(user, ended) == 42
+        assert not ended.warnings

@@ -136,7 +136,7 @@ class SourceMember(Answer):
     bundle: str | None
 
 
-class SourceAnswer(GuardedSource):
+class SourceAnswer(GuardedSource, Answer):
     """A project, as the cluster knows it."""
 
     name: str
