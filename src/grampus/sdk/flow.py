@@ -388,7 +388,6 @@ class WorkflowFunction(HasTarget):
             settings.setdefault("repair", project_repair(self.source.parent))
         workflow = Workflow(
             name=self.name,
-            data_rules=3,
             tasks=tuple(trace.tasks),
             params=tuple(params),
             schedule=timing.schedule,

@@ -272,7 +272,6 @@ def _read_workflow(
         notify=read_notify(reader, raw.get("notify")),
         returns=raw.get("returns"),
         imported_from=raw.get("imported_from", ""),
-        data_rules=3,
         **{name: raw[name] for name in HEAD if name in raw},
     )
     if "overlap" in raw or workflow.max_active_runs:
