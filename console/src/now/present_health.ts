@@ -34,7 +34,7 @@ const TITLES: Record<string, string> = {
   scrub_overdue: "Server * can't check its files",
   backup_failed: "The backup of server * has failed",
   exposed_service: "Service * can be reached without a login",
-  earlier_data_rules: "* was published under the earlier rules of data",
+  held_workflow: "* is held since the upgrade",
   private_notebook: "* shows a private notebook to its viewers",
   bucket: "The bucket is unavailable",
   many_keys: "Keys are running out of room",
@@ -42,7 +42,6 @@ const TITLES: Record<string, string> = {
   many_watches: "Server * has many watches",
   many_commands: "Worker * runs many commands",
   open_keys: "Some workflows can use every team's keys",
-  only_warns: "Some workflows only warn about wrong results",
   skipped_ticks: "* keeps skipping run dates",
 }
 

@@ -1,6 +1,7 @@
 """What the newest apply version changes. While a cluster can still be at the one before it, code
 compares the version of its ledger with these names."""
 
+CONVERTED_VERSION = 16  # Stored definitions have no marks of their age, and some are held.
 AFTER_ALERT_VERSION = 16  # A task whose run an alert has started can send any command.
 
 #: The apply version that brings a command, by its tag.
@@ -12,4 +13,3 @@ NEW_FIELDS: dict[str, dict[str, int]] = {
     "publish-all": {"needs": 16},
     "submit-trial-group": {"needs": 16},
 }
-CONVERTED_VERSION = 16  # Stored definitions have no marks of their age, and some are held.

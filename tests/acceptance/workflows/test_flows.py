@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import httpx
 import pytest
 
 from grampus.domain.run import RunState
@@ -20,7 +21,8 @@ MANUAL = "".join(page.read_text() for page in ROOT.glob("docs/*/*.md"))
 @pytest.fixture(scope="module")
 def ground(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ground]:
     ground = Ground(tmp_path_factory.mktemp("flows"))
-    with ground.up(slots=4):
+    with ground.up(slots=4) as node:
+        ground.url = node.url
         yield ground
 
 
@@ -142,3 +144,62 @@ def test_a_workflow_runs_for_each_table(client: Client) -> None:
     assert {printed(client, one.id, "check") for one in started} == {
         f"checked {table}\n" for table in ("flights", "planes", "weather")
     }
+
+
+CHECK = 'echo ok=false >> "$GRAMPUS_OUTPUT"'
+DROP = "echo {% if tasks.check.output.ok %}DROPPED{% else %}kept{% endif %}"
+AS_JSON = {
+    "name": "same",
+    "schedule": {"cron": "0 2 1 1 *"},
+    "tasks": [
+        {"name": "check", "action": {"type": "shell", "command": CHECK}},
+        {"name": "drop", "action": {"type": "shell", "command": DROP}},
+    ],
+}
+AS_YAML = f"""
+workflow: same
+schedule: {{cron: "0 2 1 1 *"}}
+tasks:
+  check: {{shell: {CHECK!r}}}
+  drop: {{shell: {DROP!r}}}
+"""
+AS_PYTHON = f"""
+from grampus import cron, shell, workflow
+
+@workflow(schedule=cron("0 2 1 1 *"))
+def same():
+    shell({DROP!r}, name="drop", after=shell({CHECK!r}, name="check"))
+"""
+
+
+def post(ground: Ground, definition: dict) -> dict:
+    token = (ground.data / "token").read_text().strip()
+    answer = httpx.post(
+        f"{ground.url}/api/v1/workflows",
+        json={"definition": definition},
+        headers={"Authorization": f"Bearer {token}"},
+        trust_env=False,
+    )
+    return answer.raise_for_status().json()
+
+
+def test_a_definition_means_the_same_whichever_way_it_arrives(ground, client) -> None:
+    def published() -> dict:
+        run = client.start("same", wait=True)
+        assert "neither true nor false" in client.task(run, "drop").reason
+        return client.workflow("same").definition | {"bundle": None}
+
+    post(ground, AS_JSON)
+    posted = published()
+    for file, text in ("same.yaml", AS_YAML), ("same.py", AS_PYTHON):
+        client.apply(ground.write(file, text))
+        assert published() == posted
+
+
+def test_an_imported_job_is_stored_like_one_that_is_posted(ground, client) -> None:
+    crontab = ground.write("crontab", "0 2 1 1 * /srv/dump.sh\n")
+    folder = ground.folder / "imported"
+    done = ground.cli("import", "crontab", str(crontab), "--tz", "UTC", "--to", str(folder))
+    assert done.returncode == 0, done.stderr
+    client.apply(folder / "dump.yaml")
+    assert not post(ground, client.workflow("dump").definition)["created"]
