@@ -29,7 +29,6 @@ from grampus.protocol.attempts import (
 from grampus.protocol.diagnostics import Diagnostics, GetDiagnostics
 from grampus.protocol.endpoints import (
     CallBack,
-    CheckRelay,
     EndpointContext,
     EndpointHealth,
     Health,
@@ -157,7 +156,6 @@ __all__ = [
     "BlobPiece",
     "BlobSizes",
     "CallBack",
-    "CheckRelay",
     "ClockStatusResponse",
     "ClusterRequest",
     "ClusterResponse",
@@ -291,7 +289,6 @@ Message = (
     | OfferRelay
     | RelayChecked
     | CallBack
-    | CheckRelay
     | Assign
     | Kill
     | Sync

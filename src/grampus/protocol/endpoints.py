@@ -72,13 +72,6 @@ class OfferRelay(Struct, frozen=True, array_like=True, tag="offer-relay"):
     calls_back: bool = False
 
 
-class CheckRelay(Struct, frozen=True, array_like=True, tag="check-relay"):
-    """The same question from a leader of 0.7, about a worker that can't call back."""
-
-    worker: str
-    address: str
-
-
 class RelayChecked(Struct, frozen=True, array_like=True, tag="relay-checked"):
     #: Why the server can't dial the relay, or "".
     problem: str

@@ -96,8 +96,8 @@ class TrafficCounted(Struct, frozen=True, array_like=True, tag="traffic-counted"
 
 
 class GetRecentRequests(Struct, frozen=True, array_like=True, tag="ask-recent-requests"):
-    """Asks a server for the requests that its gateway keeps for a preflight. It is sent from apply
-    version 15 on. Answered by RecentRequests."""
+    """Asks a server for the requests that its gateway keeps for a preflight. Answered by
+    RecentRequests."""
 
     service: str
 

@@ -128,8 +128,7 @@ class HasBlobs(Struct, frozen=True, array_like=True, tag="has-blobs"):
 
 
 class GetBlobs(Struct, frozen=True, array_like=True, tag="get-blobs"):
-    """Requests several whole blobs from a server that supports apply version 15. Answered by
-    BlobContents."""
+    """Requests several whole blobs from a server. Answered by BlobContents."""
 
     hashes: list[str]
 

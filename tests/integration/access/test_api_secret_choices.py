@@ -9,7 +9,6 @@ import pytest
 
 from grampus.domain.access.roles import Grant, Role
 from grampus.domain.airflow import requests as r
-from grampus.http_client.transport import USER_AGENT
 from grampus.ledger.access.commands import GrantRole
 from grampus.ledger.runs.commands import BeginLeadership, OpenWorkerSession2
 from grampus.ledger.vault.queries import runs_earlier_note
@@ -167,22 +166,6 @@ def test_kernels(tmp_path, note, gets_it):
             "POST", "/interpreters", {"note": note, "setup": {"secrets": ["a"]}}
         )
         assert answer.is_success if gets_it else "secret allow a" in answer.text, answer.text
-
-    play(tmp_path, scenario)
-
-
-def test_a_client_that_always_sends_the_star_chooses_nothing(tmp_path):
-    async def scenario(node):
-        root, old = await upgrade(node), {"headers": {"User-Agent": "grampus/10"}}
-        for path, body, _ in CREDENTIALS[1:]:
-            await root.do("PUT", f"{path}workflows=*", body, **old)
-        await add_user(node, "ada", "author", "etl_*")
-        for path, body, _ in CREDENTIALS[1:]:
-            await root.do("PUT", f"{path}workflows=*", body, **old)
-        assert await limited(root) == [True] * len(CREDENTIALS[1:])
-        await root.do("PUT", "/secrets/a?workflows=etl_*", VALUE, **old)
-        assert "0.8" in (await root.send("PUT", "/secrets/a?workflows=*", VALUE, **old)).text
-        await root.do("PUT", "/secrets/a?workflows=*", VALUE, headers={"User-Agent": USER_AGENT})
 
     play(tmp_path, scenario)
 

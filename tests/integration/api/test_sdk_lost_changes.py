@@ -10,13 +10,11 @@ import numpy as np
 import pytest
 
 from grampus.domain.definition.retry_rule import Failure, covers
-from grampus.domain.required_version import required_apply_version
 from grampus.domain.tracking.metric_lines import DRAWN_FIELD
 from grampus.domain.values.later_use import LaterUse, encode_uses
 from grampus.domain.workflow import Retry
 from grampus.errors import InvalidInput, UsageError
 from grampus.sdk.loading.load import load
-from grampus.sdk.publishing import final_form
 from grampus.tasks.changes.checks import Checks
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.signatures.annotations import unwrapped
@@ -323,15 +321,6 @@ def test_a_lost_change_is_not_retried():
     with pytest.raises(TaskFailure) as raised:
         checks.call(lambda rows: rows.pop(), ([1],), {}, lambda result: result)
     assert not covers(Retry(max=3), Failure(1, raised.value.names))
-
-
-@pytest.mark.parametrize(("version", "warnings"), [(14, 1), (15, 0)])
-def test_a_cluster_that_is_being_upgraded_gets_a_warning(tmp_path, monkeypatch, version, warnings):
-    monkeypatch.setattr(final_form, "cluster_version", lambda api: version)
-    path = write_project(tmp_path, declare("flow", "notes(note())", False))
-    (loaded,) = (each for each in load(path) if each.workflow.name == "flow")
-    sent = final_form.final_form(None, loaded).workflow
-    assert (required_apply_version(sent), len(sent.warnings)) == (version, warnings)
 
 
 @pytest.mark.parametrize(("change", "expected"), [("rows.pop()", "copy of `rows`"), ("pass", "")])

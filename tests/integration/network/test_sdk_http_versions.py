@@ -42,22 +42,10 @@ def test_a_definition_that_the_server_is_too_old_for_says_so(count, tmp_path, mo
             client.apply_all([EXPOSED] * count)
 
 
-def test_the_last_run_can_be_changed_on_a_server_that_knows_no_own_runs(tmp_path, monkeypatch):
-    def answer(request):
-        if "own=" in request.path:
-            request.json(422, {"detail": "there is no query parameter `own`"})
-        else:
-            request.json(200, {"id": RUN})
-
-    with serving() as script, client_of(script, tmp_path, monkeypatch) as client:
-        script.answer = answer
-        assert client._id_to_change("last") == RUN
-
-
 def test_only_clients_from_before_the_previous_release_are_refused(tmp_path):
     sender = {"Grampus-Run": "none", "Grampus-Author": "ann", "Accept-Encoding": "identity"}
     unnumbered = sender | {"User-Agent": "grampus"}
-    names = USER_AGENT, "grampus/10", "grampus/x", "curl/8", ""
+    names = USER_AGENT, "grampus/15", "grampus/x", "curl/8", ""
     accepted = [
         *(sender | {"User-Agent": name} for name in names),
         unnumbered | {"Accept-Encoding": "gzip, deflate"},
@@ -69,7 +57,7 @@ def test_only_clients_from_before_the_previous_release_are_refused(tmp_path):
         root = await upgrade(node)
         for headers in accepted:
             await root.do("GET", "/workflows", headers=headers)
-        for headers in (unnumbered, {"User-Agent": "grampus/9"}):
+        for headers in (unnumbered, {"User-Agent": "grampus/10"}):
             answer = await root.send("GET", "/workflows", headers=headers)
             assert (answer.status_code, "install the release" in answer.text) == (409, True)
 

@@ -7,9 +7,8 @@ from starlette.types import Scope
 from grampus.api.headers import header_of
 from grampus.domain.definition.version import OLDEST_RELEASE
 
-#: The previous release sends `User-Agent: grampus/10`. So do 0.3 to 0.6, and nothing else in their
-#: requests sets them apart.
-OLDEST_CLIENT = 10
+#: The previous release sends `User-Agent: grampus/15`.
+OLDEST_CLIENT = 15
 TOO_OLD = (
     f"this client is from before Grampus {OLDEST_RELEASE}: install the release of the servers here"
 )

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Sequence
 from typing import Annotated, Any
 
-from fastapi import Depends, Path, Query, Request, Response
+from fastapi import Path, Query, Response
 from pydantic.json_schema import SkipJsonSchema
 
 from grampus.api.backend import Backend
@@ -78,7 +78,7 @@ Workflows = Annotated[
         examples=["etl_*"],
     ),
 ]
-_Chosen = Annotated[
+Choice = Annotated[
     str | SkipJsonSchema[None],
     Query(
         description="Pattern of the workflows that may read it: a name, `etl_*`, or `*` for all."
@@ -95,15 +95,6 @@ _SECTIONS = {
     "variable": SECTIONS["variable"], "airflow-connection": SECTIONS["connection"],
 }  # fmt: skip
 _PUT_PROBLEMS = (*WRITES, "conflict", "precondition-failed")
-
-
-async def _read_choice(request: Request, workflows: _Chosen = None) -> str | None:
-    """Clients of 0.7 send `*` if their user has chosen nothing, so it must not open an item."""
-    is_default = workflows == "*" and request.headers.get("user-agent") == "grampus/10"
-    return None if is_default else workflows
-
-
-Choice = Annotated[str | None, Depends(_read_choice)]
 
 
 def _check(name: str, workflows: str | None) -> None:
@@ -214,7 +205,7 @@ async def put_secret(
     name: Name,
     author: TheAuthor,
     asked: Annotated[SecretRequest, json_body()],
-    workflows: Choice,
+    workflows: Choice = None,
 ) -> SecretSaved:
     _check(name, workflows)
     stored = backend.vault.put_secret(
@@ -297,7 +288,7 @@ async def put_connection(
     name: Name,
     author: TheAuthor,
     asked: Annotated[ConnectionRequest, json_body()],
-    workflows: Choice,
+    workflows: Choice = None,
 ) -> SecretSaved:
     _check(name, workflows)
     kind = read_kind(asked.kind)

@@ -10,7 +10,7 @@ from grampus.cli.cluster import upkeep
 from grampus.cli.options import Connect, Format, Output
 from grampus.cli.output import escape, note, print_json, print_table
 from grampus.domain.health.files import TO_BRING_BACK, MissingFiles
-from grampus.errors import NotFound, UsageError
+from grampus.errors import UsageError
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import LedgerCheck
@@ -77,10 +77,7 @@ def check(
 
 def _has_all_files(client: Client) -> bool:
     """Says which stored files no server can supply."""
-    try:
-        found = client.check_files()
-    except NotFound:  # A server of 0.7.
-        return True
+    found = client.check_files()
     lost, unreachable = (
         escape(str(MissingFiles(each.count, tuple(each.owners))))
         for each in (found.lost, found.unreachable)

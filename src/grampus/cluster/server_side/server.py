@@ -405,8 +405,7 @@ class ClusterServer:
     async def open_session_with_key(
         self, name: str, ttl: int, instance: str | None, key: bytes, value: bytes
     ) -> int:
-        """Opens a user's session and puts an ephemeral key, in one commit. Raises VersionMismatch
-        while a server is older."""
+        """Opens a user's session and puts an ephemeral key, in one commit."""
         check_key(key)
         check_value(value)
         return await self._begin(BeginWithKey(self._new_session(name, ttl, instance), key, value))

@@ -21,7 +21,7 @@ def missing_choice(noun: str, arguments: Sequence[str]) -> InvalidInput:
     command = shlex.join(["grampus", noun, "put", *arguments])
     text = (
         f"this cluster has users, so say which workflows get it: {command} --for PATTERN, with a"
-        " name, a prefix such as 'etl_*', or '*' for all, which needs a client of 0.8 or later. In"
+        " name, a prefix such as 'etl_*', or '*' for all. In"
         " Python and HTTP, set `workflows`"
     )
     return InvalidInput([Problem(text)])

@@ -53,7 +53,7 @@ class Deployment(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     restores: tuple[int, ...] | UnsetType = UNSET
     #: By pool. Unset if none has a rate.
     rates: dict[str, str] | UnsetType = UNSET
-    #: From apply version 15: workflows that aren't gone, although they aren't among the members.
+    #: Workflows that aren't gone, although they aren't among the members.
     skipped: tuple[str, ...] | UnsetType = UNSET
 
 

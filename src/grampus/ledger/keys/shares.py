@@ -1,4 +1,4 @@
-"""Refuses what exceeds a user's share of the keys or the sessions, from apply version 15 on.
+"""Refuses what exceeds a user's share of the keys or the sessions.
 
 `domain.access.shares` has the rule. A key counts for whoever wrote it last. A command that doesn't
 make the key space grow is never refused. Locks and registrations are an account of their own, and

@@ -9,18 +9,15 @@ from __future__ import annotations
 import re
 import threading
 from collections.abc import Callable, Mapping
-from functools import partial
 from typing import Any
 from urllib.parse import quote
 
 from grampus.domain.cluster.registered_keys import RegisteredKeys
 from grampus.errors import (
     GrampusError,
-    InvalidInput,
     NotFound,
     SessionUnknown,
     UsageError,
-    VersionMismatch,
     WrongHistory,
 )
 from grampus.http_client.transport import encode_json
@@ -136,18 +133,15 @@ class Registration(Closable):
                 self._wanted.on_written(key, value)
 
     def _open_session(self) -> None:
-        """Writes the key in the same commit, unless a server is too old for that."""
+        """Writes the key in the same commit."""
         with self._guard:
             self._wanted.write_all_again()
             key, value = self._wanted.next_write() or (b"", b"")
-        open = partial(Session, self._keys._transport, process_name(), self._ttl)
-        try:
-            self._session = self._listed_in = open(FirstKey(self.key, value or b""))
-        except (InvalidInput, VersionMismatch):
-            self._session = open()
-        else:
-            with self._guard:
-                self._wanted.on_written(key, value)
+        first = FirstKey(self.key, value or b"")
+        self._session = Session(self._keys._transport, process_name(), self._ttl, first)
+        self._listed_in = self._session
+        with self._guard:
+            self._wanted.on_written(key, value)
         self._session.on_lost(self._report_loss)
 
     def _check_key(self) -> None:

@@ -38,8 +38,8 @@ from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.loading.project.file import ProjectFile
 from grampus.sdk.loading.project.tree import Project
 from grampus.sdk.publishing.code_checks import check_code
-from grampus.sdk.publishing.final_form import final_form
 from grampus.sdk.publishing.new_files import find_new_files
+from grampus.sdk.publishing.notebook_params import with_written_params
 from grampus.sdk.publishing.refusals import NOTHING, locate_items, refusal, with_outcome
 from grampus.sdk.publishing.server import Server, as_text
 from grampus.system.portable import relative_name
@@ -157,7 +157,7 @@ def _send(
 ) -> Deployment:
     """`stored`: bundles that the cluster is known to have."""
     server = Server(transport)
-    loaded = [final_form(transport, each) for each in loaded]
+    loaded = [with_written_params(transport, each) for each in loaded]
     code = check_code(server, loaded)
     if code.errors:
         raise with_outcome(InvalidInput(code.errors), NOTHING)

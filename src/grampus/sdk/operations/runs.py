@@ -10,7 +10,7 @@ import msgspec
 
 from grampus import ids
 from grampus.clock import SystemClock
-from grampus.errors import InvalidInput, UsageError
+from grampus.errors import UsageError
 from grampus.http_client.transport import encode_json
 from grampus.sdk.answers import Explanation, Retried, Run, StoryLine, TaskRun
 from grampus.sdk.answers.calls import Call
@@ -217,10 +217,7 @@ class RunOperations(Operations):
     def _id_to_change(self, run: AnyRun) -> str:
         """Like `_id`, but raises Refused if "last" is another user's run."""
         if run == "last":
-            try:
-                return self._api.get("/runs/last", _Named, {"own": "true"}).id
-            except InvalidInput:  # A server of 0.7 lacks the parameter, and that rule.
-                return self._api.get("/runs/last", _Named).id
+            return self._api.get("/runs/last", _Named, {"own": "true"}).id
         return self._id(run)
 
 

@@ -244,10 +244,10 @@ class StartOperations(WorkflowOperations, RunOperations):
 
     def _uploaded_definition(self, loaded: Loaded) -> bytes:
         """Uploads the files of a workflow, and returns its definition as JSON."""
-        from grampus.sdk.publishing.final_form import final_form
+        from grampus.sdk.publishing.notebook_params import with_written_params
 
         self._store_bundle(loaded)
-        return with_marks(final_form(self._transport, loaded).workflow.content())
+        return with_marks(with_written_params(self._transport, loaded).workflow.content())
 
     def _submit(self, path: str, body: dict[str, Any], key: str | None, work: int = 0) -> Started:
         id = ids.run_id(os.urandom(8)) if key is None else ids.run_id_of_key(key)

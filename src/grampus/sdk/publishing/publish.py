@@ -21,7 +21,7 @@ from grampus.http_client.transport import Transport
 from grampus.sdk.answers import Applied
 from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.publishing.code_checks import check_code
-from grampus.sdk.publishing.final_form import final_form
+from grampus.sdk.publishing.notebook_params import with_written_params
 from grampus.sdk.publishing.refusals import (
     NOTHING,
     locate_error,
@@ -35,7 +35,7 @@ from grampus.sdk.publishing.server import Server
 def publish(transport: Transport, loaded: Sequence[Loaded]) -> list[Applied]:
     """See `Client.apply_all`."""
     server = Server(transport)
-    loaded = [final_form(transport, each) for each in loaded]
+    loaded = [with_written_params(transport, each) for each in loaded]
     code = check_code(server, loaded)
     if len(loaded) > 1:
         answers = _publish_several(server, loaded, code.errors)

@@ -69,7 +69,7 @@ class Callbacks:
             raise Overloaded("the last offer is still being checked")
         line.is_checking = True
         try:
-            problem = await self.check(worker, message.address, line.verified == message.address)
+            problem = await self._check(worker, message.address, line.verified == message.address)
         finally:
             line.is_checking = False
         line.verified = "" if problem else message.address
@@ -77,7 +77,7 @@ class Callbacks:
             self._set_caller(worker, bool(problem))
         return RelayChecked(problem)
 
-    async def check(self, worker: str, address: str, is_verified: bool = False) -> str:
+    async def _check(self, worker: str, address: str, is_verified: bool) -> str:
         """Returns why this machine can't dial a relay, or "". An open port isn't enough at first:
         in another network, any machine may have that address."""
         try:

@@ -23,7 +23,6 @@ from grampus.protocol import (
     HELLO_FRAME,
     KEYS_FRAME,
     PROTOCOL_VERSION,
-    CheckRelay,
     CopyLogs,
     GetBlob,
     GetBlobs,
@@ -42,7 +41,6 @@ from grampus.protocol import (
     PutBlobs,
     ReadLogCopy,
     Register,
-    RelayChecked,
     Renew,
     Welcome,
     version_mismatch_reason,
@@ -349,9 +347,6 @@ class _ServerHandler:
         if isinstance(message, GetRecentRequests) and self._read_recent is not None:
             self._check_member(hello)
             return await self._read_recent(message)
-        if isinstance(message, CheckRelay) and self._callbacks is not None:
-            self._check_member(hello)
-            return RelayChecked(await self._callbacks.check(message.worker, message.address))
         if isinstance(message, LeaderRequest):
             self._check_member(hello)
             return await self._leader.answer(message)

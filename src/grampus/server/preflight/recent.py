@@ -19,7 +19,7 @@ async def gather_recent(
     peers: LogPeers | None,
     preflight: Preflight,
 ) -> list[Record]:
-    """Leaves out the servers that don't answer. Those of the previous release aren't asked."""
+    """Leaves out the servers that don't answer."""
     asked = GetRecentRequests(preflight.service)
     requests = [read_own(asked)]
     if peers is not None:

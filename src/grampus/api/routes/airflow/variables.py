@@ -150,7 +150,7 @@ async def put_variable(
     name: Name,
     author: TheAuthor,
     asked: Annotated[VariableRequest, json_body()],
-    workflows: Choice,
+    workflows: Choice = None,
     kind: Kind = "variable",
 ) -> SecretSaved:
     if workflows is not None and not is_workflow_pattern(workflows):

@@ -122,7 +122,6 @@ class DagReader(StartOperations, OutputOperations, ClusterOperations):
                 progress(f"the newest libraries may not work with your Airflow: {FREEZE_ADVICE}")
             raise
         library = files[0].library if files else ""
-        # The worker checks this too, unless it is of 0.7.
         if text := library and why_unsupported(library, file.airflow, folder.settings.untested):
             raise InvalidInput([Problem(text, display_path(str(project.root / AIRFLOW_FILE)))])
         check_replaced_schedules(files, folder)
