@@ -14,7 +14,7 @@ from tests.platforms import debian, manual
 from tests.platforms.debian import cached, run
 from tests.platforms.manual import CHECKOUT
 
-RELEASE = "6ac7642f"
+RELEASE = "f225d62d"
 _SOURCES = ("pyproject.toml", "README.md", "LICENSE", "docs", "src")
 _SITE = f"grampus/lib/python{debian.PYTHON}/site-packages"
 #: With these files, pip reaches the same index as on this machine.

@@ -10,7 +10,8 @@ ce5ea6d has version 8 and a snapshot of its node, without `analytics.py`. 09e5bd
 version 9, without `production.py`. 6317416 is 0.3.0, with version 10, without `lasting_data.py`.
 dd4689c is 0.4.0, with version 11, without `safeguards.py`. 1ab573c is 0.5.0, with version 12,
 without `growing_data.py`. 1ccdc8e is 0.6.0, with version 13, without `ruled_data.py`. 6ac7642 is
-0.7.0, with version 14. A new format version gets folders of its own.
+0.7.0, with version 14, and f225d62 is 0.8.0, with version 15. A new format version gets folders of
+its own.
 A task in them waits for two minutes, so they pass only after that.
 
 Every process is killed in the middle of its work. The lines `machine` and `place` of `node.toml`

@@ -1,11 +1,10 @@
-"""What runs throughout a rolling upgrade: a task, a service, a lock, and a pipeline that 0.7 has
-published under its earlier data rules."""
+"""What runs throughout a rolling upgrade: a task, a service, a lock, and a pipeline that the
+previous release has published."""
 
 import httpx
 
 from tests.promises.analytics import succeeded
 from tests.promises.make_folders import SERVICE
-from tests.support.waiting import until
 
 #: Each date of `catch` also adds a late row to the day before.
 PIPELINE = """
@@ -29,7 +28,7 @@ tasks:
 workflow: all_days
 schedule: {after: catch, paused: true}
 tasks:
-  report: {shell: "true", reads: {fish: fish}}
+  report: {shell: "true", reads: {fish@latest: fish}}
 ---
 workflow: long
 tasks:
@@ -44,11 +43,6 @@ def tick(day):
 def report(client, day):
     run = succeeded(client, client.start("own_day", tick=tick(day)))
     return client.result(run, "report")["rows"]
-
-
-def named(client):
-    conditions = client.cluster().conditions
-    return {each.subject: each.severity for each in conditions if each.kind == "earlier_data_rules"}
 
 
 class RollingWork:
@@ -69,7 +63,7 @@ class RollingWork:
         client = self.client
         succeeded(client, self.load)
         if self.day > 1:
-            assert report(client, self.day - 1) == f"cod{self.day - 1}"
+            assert report(client, self.day - 1) == f"cod{self.day - 1} late"
         succeeded(client, client.start("all_days", tick=tick(self.day)))
         self.day += 1
         self.load = client.start("catch", tick=tick(self.day))
@@ -78,18 +72,12 @@ class RollingWork:
         client = self.client
         succeeded(client, self.load)
         assert report(client, 1) == "cod1 late"
-        refused = client.wait(client.start("all_days", tick=tick(1)).id, 60)
-        assert "fish@latest" in client.task(refused.id, "report").reason
+        succeeded(client, client.start("all_days", tick=tick(1)))
         fix = self.site.folder / "fix/day=2026-03-02"
         fix.mkdir(parents=True)
         (fix / "rows.csv").write_text("eel\n")
         client.datasets.put("fish/day=2026-03-02", fix.parent)
         assert [each.tick.day for each in client.ticks("own_day") if each.outdated] == [2]
-
-        expected = {"all_days": "error", "catch": "warning", "own_day": "warning"}
-        until(lambda: named(client) == expected)
-        cured = PIPELINE.replace("{fish: fish}", "{fish@latest: fish}")
-        client.apply(self.site.write("rolling_workflow.yaml", cured))
 
         (self.site.tmp / "upgraded").touch()
         assert client.wait(self.long, 60).state == "SUCCEEDED"
@@ -98,6 +86,3 @@ class RollingWork:
         (replica,) = service.wait(timeout=60).members
         assert (replica.run, replica.attempt) == (self.replica, 1)
         assert httpx.get(service.url, headers=service.headers(), timeout=30).text == "hello\n"
-        until(lambda: not named(client))
-        assert self.site.cli("workflow", "rollback", "all_days").returncode == 0
-        until(lambda: named(client) == {"all_days": "error"})

@@ -37,6 +37,9 @@ STORIES = {
     "Probations": 375,
     "DataRules": 1_000,
     "PauseEnds": 500,
+    "Repairs": 500,
+    "QueuedDates": 375,
+    "Projects": 375,
 }
 GENERATE = """
 import sys, msgspec, grampus

@@ -30,7 +30,7 @@ from tests.support.processes.node import COMMAND, Ground, until
 
 pytestmark = pytest.mark.raft
 #: Its workers and wardens are refused.
-BEFORE_THE_NEWEST = "1ccdc8e"
+BEFORE_THE_NEWEST = "6ac7642"
 
 PROGRAM = """
 import asyncio, os, sys
@@ -187,7 +187,7 @@ def called(day: date):
 
 @workflow(dynamic=True)
 def recorded(flag: str):
-    print("today" if find_spec("grampus.domain.credential_files") else "earlier release")
+    print("earlier release" if find_spec("grampus.sdk.publishing.final_form") else "today")
     made = make()
     file = same(made)[0]
     try:
@@ -285,7 +285,7 @@ def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
 
 def test_a_worker_from_before_the_previous_release_is_refused(site: Site, programs: Path) -> None:
     older = site.launch_worker("older", prefix=python_of(programs, BEFORE_THE_NEWEST)[:-1])
-    until(lambda: "from before 0.7: stop it without --detach" in older.said())
+    until(lambda: "from before 0.8: stop it without --detach" in older.said())
     older.kill()
     with site.client() as client:
         assert "older" not in [each.name for each in client.workers()]
@@ -311,7 +311,7 @@ def test_a_node_says_how_to_end_the_tasks_of_an_older_warden(
         code, said = (node := ground.start(slots=1)).ended()
         node.kill()
         assert code != 0
-        os.kill(int(re.search(r"from before 0.7 .* `kill (\d+)`", said)[1]), signal.SIGTERM)
+        os.kill(int(re.search(r"from before 0.8 .* `kill (\d+)`", said)[1]), signal.SIGTERM)
         until(lambda: not ground.wardens())
         node = ground.start(slots=1).ready()
         (ground.tmp / "go").touch()

@@ -1,4 +1,4 @@
-"""A cluster of the real 0.6 only skips 0.7 while it is stopped, and loses nothing by trying."""
+"""A cluster of the real 0.7 only skips 0.8 while it is stopped, and loses nothing by trying."""
 
 import sys
 
@@ -20,13 +20,13 @@ def refusal(node):
 
 
 def test_a_rolling_upgrade_is_refused_and_a_killed_cluster_migrates(tmp_path):
-    program = unpack_program("1ccdc8e", tmp_path)
+    program = unpack_program("6ac7642", tmp_path)
     old = ["env", f"PYTHONPATH={program}", sys.executable, "-m", "grampus.cli.main"]
     cluster = Upgraded(tmp_path, "abcd")
     try:
         cluster.three(old)
         joining = "--join", cluster.address("a"), "--token-file", cluster.token()
-        assert "runs Grampus 0.6" in refusal(cluster.begin("d", COMMAND, *joining))
+        assert "runs Grampus 0.7" in refusal(cluster.begin("d", COMMAND, *joining))
         cluster.servers.pop("d").kill()
         assert "--migrate" in refusal(cluster.begin("c", COMMAND))
         assert "still runs on a, b" in refusal(cluster.begin("c", COMMAND, "--migrate"))

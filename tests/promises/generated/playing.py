@@ -4,6 +4,7 @@ from contextlib import closing, suppress
 
 from tests.promises.generated.cluster import NothingToDo
 from tests.promises.generated.data_stories import Assets, Datasets, Links
+from tests.promises.generated.dated_stories import Projects, QueuedDates, Repairs
 from tests.promises.generated.growing_stories import Batches, KeptEvents, Partitions, Probations
 from tests.promises.generated.ruled_stories import DataRules, PauseEnds
 from tests.promises.generated.safeguard_stories import Dates, Drafts, Holdouts
@@ -11,7 +12,8 @@ from tests.promises.generated.stories import Backfills, Calls, Graphs, Schedules
 
 _STORIES = (
     Graphs, Schedules, Backfills, Calls, Services, Datasets, Links, Assets, Drafts, Dates, Holdouts,
-    Partitions, KeptEvents, Batches, Probations, DataRules, PauseEnds,
+    Partitions, KeptEvents, Batches, Probations, DataRules, PauseEnds, Repairs, QueuedDates,
+    Projects,
 )  # fmt: skip
 
 
