@@ -4,8 +4,11 @@ Nothing here may depend on the arguments, the environment or the folder of a pro
 server loads this file by its path, so it can't import from `tests`.
 """
 
+import runpy
 import sys
+import tempfile
 from functools import cache
+from pathlib import Path
 
 import typer
 
@@ -17,6 +20,7 @@ def prepare():
     if "grampus.api.app" in sys.modules:
         analyze_routes()
     if "grampus.ledger.ledger" in sys.modules:
+        copy_empty_ledgers()
         read_schema()
     if "grampus.worker.staging.worker_variables" in sys.modules:
         compile_patterns()
@@ -43,6 +47,17 @@ def analyze_routes():
     for module in MODULES:
         for route in module.router.routes:
             assert route.app
+
+
+def copy_empty_ledgers():
+    """Creating the tables takes a quarter of a node's start."""
+    from grampus.ledger.ledger import Ledger
+
+    copies = runpy.run_path(str(Path(__file__).with_name("ledger_copies.py")))
+    Ledger._create = copies["create_from_copy"]
+    for checksums in (False, True):
+        with tempfile.TemporaryDirectory() as folder:
+            Ledger(Path(folder, "ledger.db"), checksums=checksums).close()
 
 
 def read_schema():

@@ -2,6 +2,8 @@
 
 A process gets the arguments, environment, folder and streams of its request, and `/proc` shows
 them as if it had been started with them.
+
+A forked node gets its work processes from here too, because each would import the API again.
 """
 
 import ctypes
@@ -11,14 +13,20 @@ import itertools
 import json
 import os
 import runpy
+import select
 import socket
+import subprocess
 import sys
+import threading
 import time
 import warnings
+from contextlib import suppress
 from pathlib import Path
+from types import SimpleNamespace
 
 #: The first processes do all their work themselves. Preparing takes longer than it would save them.
 UNPREPARED = 3
+WORK_PROCESS = "grampus.ledger.runs.queries.work_process"
 
 
 def show_in_proc(arguments, environment):
@@ -61,11 +69,54 @@ def prepare():
     gc.enable()
 
 
-def serve(control):
+def ask_for_work_processes(asking):
+    """The node's own child is only a stand-in, which lives exactly as long as the fork."""
+
+    def start(args, env, stdin, stdout, start_new_session):
+        request = {"args": args, "env": env, "cwd": os.getcwd(), "umask": 0o077}
+        request |= {"session": start_new_session, "network": ""}
+        ours, theirs = socket.socketpair()
+        with ours, theirs:
+            socket.send_fds(asking, [json.dumps(request).encode()], [stdin, 2, theirs.fileno()])
+            return subprocess.Popen(["cat"], env=env, stdin=ours, start_new_session=True)
+
+    if processes := sys.modules.get(f"{WORK_PROCESS}.processes"):
+        processes.subprocess = SimpleNamespace(**vars(subprocess) | {"Popen": start})
+
+
+def fork_work_process(asked, control):
+    data, streams, *_ = socket.recv_fds(asked, 1 << 17, 3)
+    if os.fork():
+        for each in streams:
+            os.close(each)
+        return
+    try:
+        control.close()
+        request, (stdin, stderr, stand_in) = json.loads(data), streams
+        become(request, [stdin, os.open(os.devnull, os.O_WRONLY), stderr])
+        sys.argv = request["args"][3:]
+        threading.Thread(target=lambda: os.read(stand_in, 1) or os._exit(1), daemon=True).start()
+        importlib.import_module(f"{WORK_PROCESS}.main").main()
+    except BaseException:
+        sys.excepthook(*sys.exc_info())
+    finally:
+        os._exit(0)
+
+
+def next_request(control, asked):
+    while asked in select.select([control, asked], [], [])[0]:
+        fork_work_process(asked, control)
+        with suppress(ChildProcessError):
+            while os.waitpid(-1, os.WNOHANG)[0]:
+                pass
+    return socket.recv_fds(control, 1 << 17, 3)[:2]
+
+
+def serve(control, asked):
     """Returns in each forked process. The server itself exits when the tests close `control`."""
     control.send(b"ready")
     for count in itertools.count():
-        data, streams, *_ = socket.recv_fds(control, 1 << 17, 3)
+        data, streams = next_request(control, asked)
         if not data:
             os._exit(0)
         if count == UNPREPARED:
@@ -82,6 +133,7 @@ def serve(control):
         if os.fork():
             os._exit(0)
         control.close()
+        asked.close()
         os.close(ready)
         become(json.loads(data), streams)
         os.write(is_ready, b"%d" % os.getpid())
@@ -102,13 +154,15 @@ if __name__ == "__main__":
     witness = runpy.run_path(str(Path(__file__).parents[2] / "witnesses/commands.py"))
     witness["record_commands"](os.environ["WITNESSED"])
     shortcuts = runpy.run_path(str(Path(__file__).with_name("fork_shortcuts.py")))
+    asking, asked = socket.socketpair(type=socket.SOCK_SEQPACKET)
     gc.freeze()
     gc.enable()
     with warnings.catch_warnings():
         # Python warns if a process with threads forks.
         warnings.simplefilter("error")
-        serve(socket.socket(fileno=int(sys.argv[1])))
+        serve(socket.socket(fileno=int(sys.argv[1])), asked)
     shortcuts["apply"]()
+    ask_for_work_processes(asking)
     if sys.argv[0] == "grampus":
         main()
     else:

@@ -4,9 +4,11 @@ Most tests begin by creating a ledger, and raising it to the newest apply versio
 about 50 ms, and a copy of their result takes 3. A migration depends only on the content of the
 ledger, so each distinct content is still migrated, but once per process.
 
-Tests that replace the scripts keep migrating, and so do real nodes and ledger files with a history.
+Tests that replace the scripts keep migrating, and so do ledger files with a history. The fork
+server loads this file by its path, so it can't import from `tests`.
 """
 
+from contextlib import suppress
 from functools import lru_cache
 from types import SimpleNamespace
 
@@ -51,13 +53,15 @@ def _copy_migrated(ledger, version):
     return True
 
 
-@lru_cache(maxsize=32)
+def create_from_copy(ledger):
+    with suppress(apsw.Error):  # The scripts report a full or broken disk as the product does.
+        if _copy_migrated(ledger, versions.OLDEST_APPLIED):
+            return
+    _CREATE(ledger)
+
+
 def install():
     apply = Ledger.apply
-
-    def create_from_copy(ledger):
-        if not _copy_migrated(ledger, versions.OLDEST_APPLIED):
-            _CREATE(ledger)
 
     def apply_to_copy(ledger, index, term, commands):
         if commands and commands[0].startswith(_RAISE) and index == ledger.applied_index + 1 == 1:
