@@ -86,6 +86,7 @@ needs-serving needs-triton: $(VENV)/serving.stamp
 needs-kserve: $(VENV)/kserve.stamp
 needs-api_clients: $(VENV)/clients.stamp
 needs-older_libraries: $(OLDER)
+needs-older_duckdb: $(filter $(VENV)/older/duckdb%,$(OLDER))
 needs-nodejs: $(TOOLS)
 needs-airflow: $(call stamps,airflow-$(AIRFLOW) airflow-$(AIRFLOW_2))
 needs-dask: $(VENV)/dask.stamp
@@ -94,11 +95,11 @@ needs-spark: $(SPARK)
 needs-kubernetes: $(KUBERNETES)
 needs-%: ;
 
-NEEDS_OF_CI := $(addprefix needs-,raft workbench serving kserve browser nodejs airflow older_libraries dask)
+NEEDS_OF_CI := $(addprefix needs-,raft workbench serving kserve browser nodejs airflow older_duckdb dask)
 # What the tests need that have the word ONLY in their path or name.
 NEEDS_OF_ONLY = needs-nothing $(addprefix needs-,$(shell $(BIN)/python -m tests.tiers.manifest "$(ONLY)"))
 
-needs-peer-programs: $(JARS) $(NEEDS_OF_CI) needs-engines $(SPARK) $(call stamps,libraries dbt clients snakemake pages huggingface) \
+needs-peer-programs: $(JARS) $(NEEDS_OF_CI) needs-older_libraries needs-engines $(SPARK) $(call stamps,libraries dbt clients snakemake pages huggingface) \
 	$(WINDOWS) $(BUCKETS) $(PROMETHEUS) $(KUBERNETES)
 
 needs-guests: can-boot-guests

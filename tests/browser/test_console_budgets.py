@@ -38,6 +38,7 @@ def test_size_of_script_and_styles() -> None:
     assert sum(len(gzip.compress(file.read_bytes())) for file in files) < MAX_GZIP_BYTES
 
 
+@pytest.mark.rotates("size")
 @pytest.mark.parametrize("size", [DESKTOP, PHONE], ids=["desktop", "phone"])
 # Each page asks who is logged in. A failed run also reads the run, its tasks, a log, its version
 # of the workflow, and the newest one.
@@ -89,6 +90,7 @@ def heap(page: Page) -> int:
     return used
 
 
+@pytest.mark.limits
 def test_page_that_is_open_while_10000_runs_start(site: Site, tabs: Tabs) -> None:
     overviews = busy_overviews(site)
     answers = 0

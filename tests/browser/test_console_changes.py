@@ -6,6 +6,7 @@ import json
 import re
 from pathlib import Path
 
+import pytest
 from playwright.sync_api import Route, expect
 
 from tests.browser.conftest import Site, Tabs, last_step, wait_for_step
@@ -42,6 +43,7 @@ def test_page_offers_the_version_of_an_upgraded_server(tabs: Tabs) -> None:
     expect(button).to_be_hidden()
 
 
+@pytest.mark.limits
 def test_log_of_10_mb_shows_its_end(site: Site, tabs: Tabs, tmp_path: Path) -> None:
     file = tmp_path / "long.yaml"
     command = "seq -f 'line %07.0f of a log that is very long indeed' 200000"
@@ -56,6 +58,7 @@ def test_log_of_10_mb_shows_its_end(site: Site, tabs: Tabs, tmp_path: Path) -> N
     assert max(sizes) < 1_000_000
 
 
+@pytest.mark.limits
 def test_answer_of_10_mb_leaves_the_page_usable(site: Site, tabs: Tabs) -> None:
     """Params may have 64 KiB each, and a list has 200 runs."""
     runs = read(site, "runs?limit=1")

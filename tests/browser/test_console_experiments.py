@@ -107,6 +107,7 @@ def names(page):
     return page.get_by_role("region", name="Table").locator("tbody th a")
 
 
+@pytest.mark.rotates("size")
 @pytest.mark.parametrize("size", [(1366, 680), PHONE], ids=["laptop", "phone"])
 def test_find_the_best_run(tabs, size):
     page = open_experiment(tabs, size)

@@ -31,6 +31,7 @@ def run(site, tmp_path_factory):
         return client.start(file, wait=True).id
 
 
+@pytest.mark.rotates("size")
 @pytest.mark.parametrize("size", [DESKTOP, PHONE], ids=["desktop", "phone"])
 def test_libraries_are_folded_but_a_click_or_a_search_shows_them(run, tabs, size):
     page = tabs.open(f"/runs/{run}", size)

@@ -13,6 +13,7 @@ from tests.browser.conftest import DESKTOP, PHONE, Site, Tabs, last_step, wait_f
 from tests.support.waiting import until
 
 
+@pytest.mark.rotates("size")
 @pytest.mark.parametrize("size", [DESKTOP, PHONE], ids=["desktop", "phone"])
 def test_first_screen_has_failure_cause_and_button(
     site: Site, tabs: Tabs, tmp_path: Path, size: tuple[int, int]

@@ -72,6 +72,7 @@ def test_logs_are_searched_from_the_page_of_a_workflow(
     expect(found).to_be_hidden()
 
 
+@pytest.mark.rotates("size")
 @pytest.mark.parametrize("size", [(1280, 800), (390, 800)])
 def test_a_hit_opens_the_log_at_its_line(
     site: Site, tabs: Tabs, tmp_path: Path, size: tuple[int, int]

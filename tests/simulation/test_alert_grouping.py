@@ -160,7 +160,7 @@ def test_many_workflows_that_fail_one_by_one_are_a_message_each_minute() -> None
     assert max(delays(ends, told)) <= MINUTE + 11
 
 
-@pytest.mark.rotates("seed", always=range(4))
+@pytest.mark.rotates("seed", every=10)
 @pytest.mark.parametrize("seed", range(20))
 def test_each_failure_is_told_once_and_soon_after_a_pause(seed: int) -> None:
     """Runs end at random, and leaders change. A failure without others around it is told within

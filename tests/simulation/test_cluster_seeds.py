@@ -34,6 +34,7 @@ def test_a_seed_is_one_history_of_a_cluster() -> None:
 
 
 # It computes for half a minute, and ten times as long on a busy machine.
+@pytest.mark.more_seeds
 @pytest.mark.timeout(1200)
 def test_the_seeds_of_clusters_reach_what_they_are_for() -> None:
     seen = SEEDS.end_well(COVERING)
@@ -53,6 +54,12 @@ def test_the_seeds_of_clusters_reach_what_they_are_for() -> None:
     assert [what for what in wanted if not seen[what]] == []
     assert seen["answered"] > 10 * seen["unknown"]
     assert seen[f"ended at version {NEXT}"] > seen[f"ended at version {OLDEST_APPLIED}"]
+
+
+@pytest.mark.rotates("seed")
+@pytest.mark.parametrize("seed", COVERING[1:])
+def test_the_covering_seeds_end_well_in_turn(seed):
+    SEEDS.end_well([seed])
 
 
 def test_a_cluster_of_the_newest_version_agrees_and_answers() -> None:

@@ -30,6 +30,7 @@ def test_a_seed_is_one_history() -> None:
     SEEDS.is_one_history(COVERING[0])
 
 
+@pytest.mark.more_seeds
 def test_the_seeds_reach_what_they_are_for() -> None:
     seen = SEEDS.end_well(COVERING)
     wanted = [f"fault {kind}" for kind in FAULT_KINDS]
@@ -43,6 +44,12 @@ def test_the_seeds_reach_what_they_are_for() -> None:
     ]
     assert [what for what in wanted if not seen[what]] == []
     assert seen[f"ended at version {newest()}"] >= len(COVERING) * 2 / 3
+
+
+@pytest.mark.rotates("seed", every=5)
+@pytest.mark.parametrize("seed", COVERING[1:])
+def test_the_covering_seeds_end_well_in_turn(seed):
+    SEEDS.end_well([seed])
 
 
 @in_turn(set(range(1, 31)) - set(COVERING), size=3)

@@ -12,12 +12,21 @@ from tests.support.simulators.world.seed_runner import play
 
 pytestmark = pytest.mark.raft
 SEEDS = Seeds(run_seed, MODULE)
+#: Together, these seeds found a cluster, replace a server and lose a majority.
+COVERING = (3, 4, 7, 10)
 
 
+@pytest.mark.more_seeds
 def test_servers_found_one_cluster_and_replace_emptied_ones():
-    seen = SEEDS.end_well([3, 4, 7, 10])
+    seen = SEEDS.end_well(COVERING)
     assert all(seen[event] for event in ("founded", "replaced", "majority lost"))
     assert seen[f"ended at version {newest()}"] > seen[f"ended at version {OLDEST_APPLIED}"]
+
+
+@pytest.mark.rotates("seed")
+@pytest.mark.parametrize("seed", COVERING)
+def test_the_covering_seeds_end_well_in_turn(seed):
+    SEEDS.end_well([seed])
 
 
 class LonelyFounder(FoundingCluster):

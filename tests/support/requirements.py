@@ -24,7 +24,7 @@ from tests.support.processes.database_servers import KINDS, missing
 CONSOLE = Path(__file__).parents[2] / "console"
 #: Where `make test-all` puts the client of KServe. Beside Grampus it cannot be installed.
 KSERVE = Path(sys.prefix) / "kserve"
-#: Where it puts each set of releases in `tests/integration/older_libraries/`.
+#: Where it and `make test-peers` put the sets of releases in `tests/integration/older_libraries/`.
 OLDER_LIBRARIES = Path(sys.prefix) / "older"
 #: Where `make test-peers` puts TensorBoard, Gradio, Streamlit, Dask and @jupyterlab/services.
 PAGES = Path(sys.prefix) / "pages"

@@ -93,7 +93,9 @@ class TierRun:
         self._config, self._plan = config, plan
         self._root, self._option = config.rootpath, config.option
         self._is_main = not hasattr(config, "workerinput")
-        self._is_odd = not self._is_main and int(config.workerinput["workerid"][2:]) % 2 == 1
+        worker = getattr(config, "workerinput", {"workerid": "gw0", "workercount": 1})
+        #: How far into each folder this process begins to collect, from 0 to 1.
+        self._start = int(worker["workerid"][2:]) / worker["workercount"]
         self._places = {self._root / file: place for place, file in enumerate(plan["files"])}
         self._folders = {folder for path in self._places for folder in path.parents}
         self._results = Results(self._root)
@@ -128,16 +130,17 @@ class TierRun:
 
     @pytest.hookimpl(wrapper=True)
     def pytest_make_collect_report(self, collector):
-        """Every second process imports the files in reverse. In a fresh clone, two processes then
-        compile half of them each. A module or folder that is skipped as a whole is noted here,
+        """Each process begins with other files, so that in a fresh clone they share the work of
+        compiling them. A module or folder that is skipped as a whole is noted here,
         because it has no cases."""
         report = yield
         if report.skipped:
             for file in self._plan["files"]:
                 if (self._root / file).is_relative_to(collector.path):
                     self._note(file, "incomplete")
-        if self._is_odd and isinstance(collector, pytest.Directory):
-            report.result.reverse()
+        if isinstance(collector, pytest.Directory):
+            first = int(self._start * len(report.result))
+            report.result[:] = report.result[first:] + report.result[:first]
         return report
 
     @pytest.hookimpl(wrapper=True)

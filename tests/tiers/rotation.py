@@ -3,7 +3,8 @@
 A test marked `rotates("kind")` runs with one value of its parameter `kind`, plus the values listed
 in `always`. Its other parameters keep all their values. Within a file, each test starts one variant
 further than the previous one, so a file with several such tests covers every variant in each run.
-If you name several parameters, their combinations take turns.
+If you name several parameters, their combinations take turns. With `every=3`, a third of the values
+run, which suits long lists.
 """
 
 import os
@@ -36,7 +37,8 @@ def _groups(items):
             others = dict(item.callspec.params)
             values = [others.pop(name) for name in marker.args]
             if values[0] not in marker.kwargs.get("always", ()):
-                groups[item.path, item.originalname, repr(others)].append(item.nodeid)
+                every = marker.kwargs.get("every")
+                groups[item.path, every, item.originalname, repr(others)].append(item.nodeid)
     return groups
 
 
@@ -45,8 +47,9 @@ def left_out(items, turn):
     if turn is None:
         return set()
     found, offsets = set(), Counter()
-    for (file, *_), variants in _groups(items).items():
-        del variants[(turn + offsets[file]) % len(variants)]
+    for (file, every, *_), variants in _groups(items).items():
+        every = min(every or len(variants), len(variants))
+        del variants[(turn + offsets[file]) % every :: every]
         offsets[file] += 1
         found.update(variants)
     return found

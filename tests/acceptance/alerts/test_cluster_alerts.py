@@ -80,6 +80,10 @@ def test_each_failure_is_told_although_leaders_die(tmp_path: Path, web: WebRecei
         assert repeated.body["may_have_come_before"] is True
 
 
+@pytest.mark.covered_by(
+    "acceptance/alerts/test_cluster_alerts.py::test_each_failure_is_told_although_leaders_die",
+    "simulation/test_alert_deliveries.py::test_each_alert_arrives_and_twice_only_with_the_mark",
+)
 def test_a_leader_that_stands_still_sends_nothing_twice(tmp_path: Path, web: WebReceiver) -> None:
     with site(tmp_path) as ground:
         prepare(ground, web)

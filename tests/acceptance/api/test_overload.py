@@ -8,6 +8,7 @@ from collections import Counter
 from pathlib import Path
 
 import httpx
+import pytest
 
 from grampus.domain.run import RunState
 from tests.support.processes.node import Ground, until
@@ -60,6 +61,7 @@ async def flood(url: str, token: str) -> Counter[int]:
     return seen
 
 
+@pytest.mark.limits
 def test_who_is_sent_away_gets_through_in_the_end(tmp_path: Path) -> None:
     ground = Ground(tmp_path)
     with ground.up(slots=4) as node, ground.client(timeout=60) as client:

@@ -16,6 +16,14 @@ from tests.support.processes.node import until
 pytestmark = [pytest.mark.raft, pytest.mark.timeout(240)]
 
 
+@pytest.mark.covered_by(
+    "acceptance/cluster/test_cluster_life.py"
+    "::test_two_of_three_gone_refuses_writes_at_once_and_heals_by_itself",
+    "acceptance/cluster/test_cluster_replaced.py"
+    "::test_who_was_removed_while_it_was_off_is_told_so_at_its_start",
+    "acceptance/cluster/test_cluster_settings.py"
+    "::test_two_empty_servers_of_three_found_no_second_cluster",
+)
 def test_five_servers_lose_two_and_shrink_to_three_and_are_never_two_clusters(
     tmp_path: Path,
 ) -> None:

@@ -174,6 +174,12 @@ def test_work_goes_on_under_another_leader_while_the_disk_of_the_old_one_hangs(w
         assert client.run(run).state is RunState.SUCCEEDED
 
 
+@pytest.mark.covered_by(
+    "simulation/test_cluster_disk_cases.py"
+    "::test_a_follower_whose_disk_hangs_holds_nobody_up_and_catches_up",
+    "acceptance/cluster/test_cluster_hanging.py"
+    "::test_a_server_whose_disk_never_answers_can_be_stopped_and_started_again",
+)
 @either_sync
 def test_a_follower_whose_disk_hangs_holds_nobody_up(ward: Ward) -> None:
     ward.grow()
@@ -202,6 +208,7 @@ def test_a_follower_whose_disk_hangs_holds_nobody_up(ward: Ward) -> None:
     has_everything(ward, written)
 
 
+@pytest.mark.limits
 def test_large_results_are_kept_while_the_disk_of_a_follower_hangs(tmp_path: Path) -> None:
     """By a majority; more of them than a process has threads to wait with."""
     ward = Ward(tmp_path, "0.001")
@@ -264,6 +271,12 @@ def test_a_server_whose_disk_never_answers_can_be_stopped_and_started_again(
         ward.end()
 
 
+@pytest.mark.covered_by(
+    "acceptance/cluster/test_cluster_hanging.py"
+    "::test_a_server_whose_disk_never_answers_can_be_stopped_and_started_again",
+    "acceptance/cluster/test_cluster_life.py"
+    "::test_a_removed_server_ends_and_is_told_so_when_it_comes_back",
+)
 def test_a_server_that_fails_while_its_disk_hangs_ends_in_time(tmp_path: Path) -> None:
     """Without ports it is of no use, and only a process that has ended is started again."""
     ward = Ward(tmp_path, "0.001")
@@ -286,6 +299,11 @@ def test_a_server_that_fails_while_its_disk_hangs_ends_in_time(tmp_path: Path) -
         ward.end()
 
 
+@pytest.mark.covered_by(
+    "simulation/test_cluster_disk_cases.py::test_a_leader_whose_disk_is_slow_lets_another_one_lead",
+    "simulation/test_cluster_health_cases.py"
+    "::test_a_leader_with_slow_syncs_is_found_even_if_idle_and_hands_over",
+)
 def test_a_leader_whose_disk_is_slow_leads_no_longer_than_some_seconds(tmp_path: Path) -> None:
     ward = Ward(tmp_path, "0.001")
     try:

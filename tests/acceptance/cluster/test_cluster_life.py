@@ -129,6 +129,12 @@ def _an_empty_folder_founds_nothing(ground: Site, name: str, left: str, token: s
     assert "majority" in said.splitlines()[-1], said
 
 
+@pytest.mark.covered_by(
+    "acceptance/cluster/test_cluster_settings.py"
+    "::test_two_empty_servers_of_three_found_no_second_cluster",
+    "simulation/test_founding_seeds.py"
+    "::test_silence_founds_no_cluster_and_the_simulation_would_notice",
+)
 def test_two_empty_folders_of_three_found_no_second_cluster(ground: Site) -> None:
     """Not with each other, though they would be a majority, nor over what the third one has."""
     ground.grow()
@@ -166,6 +172,11 @@ def _put(client: object) -> bool:
     return True
 
 
+@pytest.mark.covered_by(
+    "simulation/test_cluster_cases.py::test_without_a_majority_it_is_refused_at_once",
+    "acceptance/cluster/test_cluster_life.py"
+    "::test_two_of_three_gone_refuses_writes_at_once_and_heals_by_itself",
+)
 def test_a_leader_whose_followers_stand_still_refuses_at_once(ground: Site) -> None:
     """Their connections stay open: only their silence tells."""
     ground.grow()
@@ -283,6 +294,12 @@ def put_back(copy: Path, folder: Path) -> None:
     shutil.copytree(copy, folder, dirs_exist_ok=True, ignore=shutil.ignore_patterns("node.toml"))
 
 
+@pytest.mark.covered_by(
+    "simulation/test_cluster_loss_cases.py"
+    "::test_a_folder_that_was_put_back_is_refused_however_often_it_starts",
+    "acceptance/cluster/test_cluster_life.py"
+    "::test_a_lost_folder_is_refused_under_its_name_and_replaced",
+)
 def test_a_folder_that_is_put_back_to_an_earlier_time_is_refused_and_replaced(
     ground: Site,
 ) -> None:
@@ -310,6 +327,7 @@ def test_a_folder_that_is_put_back_to_an_earlier_time_is_refused_and_replaced(
     ground.settled(3)
 
 
+@pytest.mark.rotates("port")
 @pytest.mark.parametrize("port", [0, 1])
 def test_a_busy_port_is_told_before_anything_is_founded_or_joined(ground: Site, port: int) -> None:
     with socket.create_server(("127.0.0.1", ground.ports["a"] + port)):
@@ -377,6 +395,10 @@ def test_a_removed_server_ends_and_is_told_so_when_it_comes_back(ground: Site) -
         assert client.cluster().can_lose == 0
 
 
+@pytest.mark.covered_by(
+    "acceptance/cluster/test_cluster_replaced.py"
+    "::test_who_was_removed_while_it_was_off_is_told_so_at_its_start",
+)
 def test_a_server_that_was_removed_while_it_was_away_is_told_so(ground: Site) -> None:
     ground.grow()
     gone = ground.others(ground.leader())[0]

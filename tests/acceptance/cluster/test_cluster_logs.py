@@ -256,6 +256,10 @@ def test_lines_keep_their_times_when_the_leader_dies(tmp_path: Path) -> None:
             assert is_early == {"before\n": True, "after\n": False}
 
 
+@pytest.mark.covered_by(
+    "unit/server/test_server_task_logs_receiver.py"
+    "::test_servers_that_may_have_more_output_are_named",
+)
 def test_a_log_whose_copies_cannot_be_asked_does_not_look_empty(tmp_path: Path) -> None:
     with a_site(tmp_path) as (site, client):
         site.worker("w1")
@@ -284,6 +288,12 @@ def count_log_holders(client: Client) -> list[int]:
     return [len(json.loads(key.value).get("log_holders", ())) for key in keys]
 
 
+@pytest.mark.covered_by(
+    "unit/server/test_server_task_logs_repair.py::test_a_new_server_gets_what_its_predecessor_had",
+    "unit/server/test_server_task_logs_repair.py::test_every_log_has_two_equal_copies_again",
+    "acceptance/cluster/test_cluster_logs.py"
+    "::test_logs_stay_when_the_machine_of_the_worker_is_gone",
+)
 def test_logs_outlive_all_servers_that_had_them_at_first(tmp_path: Path) -> None:
     with a_site(tmp_path) as (site, client):
         site.worker("w1")
@@ -346,6 +356,7 @@ def test_a_followed_log_is_whole_when_the_leader_changes(tmp_path: Path) -> None
         counted(follower.text())
 
 
+@pytest.mark.limits
 def test_a_task_that_writes_without_a_pause_delays_no_keep_alive(tmp_path: Path) -> None:
     with a_site(tmp_path) as (site, client):
         site.worker("w1")
@@ -368,6 +379,13 @@ def test_a_task_that_writes_without_a_pause_delays_no_keep_alive(tmp_path: Path)
         client.cancel(run)
 
 
+@pytest.mark.covered_by(
+    "unit/server/test_server_task_logs_disk_store.py::test_a_full_disk_gets_no_logs",
+    "unit/server/test_server_task_logs_disk_store.py"
+    "::test_the_oldest_files_go_when_all_are_too_large",
+    "unit/server/test_server_task_logs_async_store.py"
+    "::test_after_a_failure_the_files_are_opened_again",
+)
 def test_logs_that_fill_their_disk_stop_no_server(tmp_path: Path, small_disk: Path) -> None:
     """All copies of a server may have 10 MiB there, those of a run 1 MiB."""
     site = LogSite(tmp_path)

@@ -13,6 +13,7 @@ from tests.support.processes.node import COMMAND, PATIENCE, until
 pytestmark = pytest.mark.raft
 
 
+@pytest.mark.limits
 def test_past_terms_and_repairs_leave_no_parts_in_memory(tmp_path):
     counting = [sys.executable, counted_parts.__file__]
     with site(tmp_path, tls=True) as cluster:

@@ -114,6 +114,12 @@ def run_with_fault(town, client, date, victim, faulty, *, is_last):
     return run
 
 
+@pytest.mark.covered_by(
+    "simulation/test_dataset_seeds.py"
+    "::test_each_version_has_one_accepted_attempt_or_put_and_continues_the_one_before",
+    "acceptance/data/test_datasets.py::test_a_killed_writer_leaves_nothing_behind",
+    "acceptance/data/test_datasets.py::test_a_writer_and_its_copy_outlive_the_worker",
+)
 @pytest.mark.parametrize(
     "dates",
     [

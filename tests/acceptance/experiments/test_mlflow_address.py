@@ -420,6 +420,7 @@ def test_a_dynamic_call_has_its_arguments_as_a_param(ground):
         ]
 
 
+@pytest.mark.limits
 def test_the_largest_allowed_search_works(ground, laptop):
     id = laptop.create_experiment("limits")
     laptop.log_metric(laptop.create_run(id).info.run_id, "auc", 1)
@@ -553,6 +554,7 @@ def test_jobs_work_on_servers_without_a_usable_mlflow(tmp_path):
         assert not engines(ground)
 
 
+@pytest.mark.rotates("end", "reason")
 @pytest.mark.parametrize(("end", "reason"), [("exit 3", "3"), ("kill -SEGV $$", "SEGV")])
 def test_a_task_that_crashes_fails_as_usual_and_keeps_its_last_points(ground, end, reason):
     task = {"shell": f"python {ground.write('create.py', CREATE)}; {end}", "mlflow": True}

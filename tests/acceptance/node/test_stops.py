@@ -51,6 +51,10 @@ def test_a_stop_in_the_middle_of_many_short_tasks_charges_nobody(ground: Ground)
     assert set(map(int, done)) == set(range(150))
 
 
+@pytest.mark.covered_by(
+    "integration/workers/test_worker_recovery.py"
+    "::test_an_attempt_outlives_its_node_repeatedly_and_runs_once",
+)
 def test_a_long_task_outlives_many_stops_of_its_node(ground: Ground) -> None:
     """More often than `max_lost`: a stop is not a loss."""
     place, stop = ground.folder / "place", ground.folder / "stop"
@@ -72,6 +76,7 @@ def test_a_long_task_outlives_many_stops_of_its_node(ground: Ground) -> None:
     ]
 
 
+@pytest.mark.rotates("whom")
 @pytest.mark.parametrize("whom", ["warden", "node", "both"])
 def test_who_stands_still_goes_on(ground: Ground, whom: str) -> None:
     file = ground.write(

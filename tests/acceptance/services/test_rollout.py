@@ -128,6 +128,11 @@ def has_reached(cluster: Site, step: int) -> bool:
     return info.live == 2 or (info.update is not None and info.update.step >= step)
 
 
+@pytest.mark.covered_by(
+    "unit/ledger/test_rollouts.py::test_a_new_leader_goes_on_with_the_step",
+    "acceptance/services/test_rollout.py"
+    "::test_a_version_that_fails_is_rejected_and_no_client_sees_it",
+)
 @pytest.mark.raft
 def test_an_update_goes_on_when_the_leader_is_killed_in_each_step(tmp_path: Path) -> None:
     with site(tmp_path) as cluster:

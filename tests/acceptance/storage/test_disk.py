@@ -215,6 +215,7 @@ def test_a_limit_on_file_size_stops_the_node_clearly(tmp_path: Path) -> None:
             assert client.wait(run, timeout=20).state is RunState.SUCCEEDED
 
 
+@pytest.mark.rotates("first")
 @pytest.mark.parametrize("first", ["0.001", "quick"], ids=["thread", "loop"])
 def test_a_disk_that_does_not_answer_is_told_and_waited_for(tmp_path: Path, first: str) -> None:
     ground, place = Ground(tmp_path), tmp_path / "disk"

@@ -121,6 +121,7 @@ def test_a_stream_of_noise_at_the_http_port_is_answered_or_ended(node: Node) -> 
             assert b"HTTP/1.1 2" not in answer(sock)
 
 
+@pytest.mark.limits
 def test_slow_clients_and_a_crowd_of_streams_are_in_nobodys_way(ground: Ground, node: Node) -> None:
     token = (ground.data / "token").read_text().strip()
     with ground.client() as client:

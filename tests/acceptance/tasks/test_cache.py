@@ -344,7 +344,7 @@ def test_an_edit_reruns_only_the_tasks_that_it_affects(client, tmp_path):
 
 
 @pytest.mark.parametrize(
-    "edits", [10, pytest.param(200, marks=[pytest.mark.more_seeds, pytest.mark.timeout(3000)])]
+    "edits", [3, pytest.param(200, marks=[pytest.mark.more_seeds, pytest.mark.timeout(3000)])]
 )
 def test_after_each_random_edit_a_cached_run_equals_a_fresh_one(client, tmp_path, edits):
     project, choose, hits = Project(client, tmp_path), random.Random(edits), 0

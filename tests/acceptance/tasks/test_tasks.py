@@ -238,6 +238,7 @@ def test_a_shell_task_that_writes_no_output_has_one_without_fields(
     assert {task.name: client.result(run.id, task.name) for task in client.tasks(run.id)} == right
 
 
+@pytest.mark.limits
 def test_one_task_reads_a_thousand(ground: Ground, client: Client) -> None:
     tasks = [f"  t{i}: {{shell: 'echo v={i} > $GRAMPUS_OUTPUT'}}\n" for i in range(999)]
     names = " ".join(f"{{{{tasks.t{i}.output.v}}}}" for i in range(999))
@@ -265,9 +266,7 @@ def test_work_that_cannot_start_is_in_nobodys_way(ground: Ground, client: Client
         assert all(not task.attempts for task in client.tasks(run))
 
 
-@pytest.mark.covered_by(
-    "acceptance/api/test_overload.py::test_who_is_sent_away_gets_through_in_the_end"
-)
+@pytest.mark.limits
 def test_many_runs_at_once_all_come_to_their_end(ground: Ground, client: Client) -> None:
     client.apply(ground.write("one.yaml", "workflow: one\ntasks: {a: {shell: 'true'}}\n"))
 

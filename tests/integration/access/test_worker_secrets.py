@@ -365,6 +365,7 @@ def test_an_end_before_the_masks_is_no_gap(tmp_path: Path, monkeypatch: pytest.M
     play(tmp_path, story)
 
 
+@pytest.mark.rotates("kind")
 @pytest.mark.parametrize("kind", ["subreaper", "auto"])
 @pytest.mark.parametrize("victim", ["warden", "shim"])
 def test_nothing_stays_if_the_warden_or_the_shim_is_killed(

@@ -23,6 +23,7 @@ def measure(folder, *operations):
     return set(report["over"])
 
 
+@pytest.mark.limits
 @pytest.mark.timeout(3000)
 def test_every_operation_stays_within_its_budgets(tmp_path):
     over = measure(tmp_path)

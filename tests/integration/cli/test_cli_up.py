@@ -67,6 +67,7 @@ def grampus(
     )
 
 
+@pytest.mark.rotates("number")
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_a_node_is_found_while_it_runs_and_leaves_nothing(
     env: dict[str, str], tmp_path: Path, number: signal.Signals

@@ -120,6 +120,12 @@ def test_variants_take_turns_and_all_of_them_run_with_the_peers(checkout):
     assert variants("peers") == first | second
 
 
+def test_a_share_of_the_variants_can_run_in_each_turn(checkout):
+    marks = "@pytest.mark.rotates('n', every=2)\n@pytest.mark.parametrize('n', range(5))\n"
+    checkout.write("cheap", f"{marks}def test_a(n): pass\n{marks}def test_b(n): pass")
+    assert checkout.run("--tier", "quick", ROTATION="0") == "a[0] a[2] a[4] b[1] b[3]".split()
+
+
 def test_the_commit_decides_the_turn_unless_you_choose_one(checkout, monkeypatch):
     monkeypatch.delenv("ROTATION", raising=False)
     turns = set()

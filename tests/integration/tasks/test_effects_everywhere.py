@@ -154,7 +154,9 @@ def cases(*tables):
     params = [
         pytest.param(*x, marks=marks.get(id(each), ())) for each in tables for x in each.items()
     ]
-    return pytest.mark.parametrize(("code", "objecting"), params)
+    # Each commit tries every place with a third of the effects, and the next place with others.
+    in_turn = pytest.mark.rotates("code", "objecting", every=3)
+    return lambda test: in_turn(pytest.mark.parametrize(("code", "objecting"), params)(test))
 
 
 @cases(EFFECTS, FRAMES, COMPILED)

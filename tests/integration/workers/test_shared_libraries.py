@@ -1,7 +1,8 @@
 """A library is in `SHARED` only if its forks behave like fresh processes.
 
-CI tests the installed ones, and the releases in `older_libraries/`. `make test-peers` installs the
-others, except for PyTorch. A release that fails belongs in `UNSAFE_RELEASES`.
+CI tests the installed ones, and DuckDB's releases in `older_libraries/`. `make test-peers` installs
+the other releases there, and the other libraries except for PyTorch. A release that fails belongs
+in `UNSAFE_RELEASES`.
 """
 
 import os
@@ -137,10 +138,12 @@ def test_forks_are_like_fresh_processes(tmp_path, selection):
 
 
 @pytest.mark.older_libraries
-@pytest.mark.rotates("releases", always=["duckdb-1.5"])
 @pytest.mark.parametrize(
     "releases",
-    sorted(path.stem for path in Path(__file__).parent.with_name("older_libraries").iterdir()),
+    [
+        pytest.param(path.stem, marks=() if "duckdb" in path.stem else pytest.mark.peers)
+        for path in sorted(Path(__file__).parent.with_name("older_libraries").iterdir())
+    ],
 )
 def test_forks_of_older_releases_are_like_fresh_processes(tmp_path, releases):
     folder = OLDER_LIBRARIES / releases

@@ -295,6 +295,7 @@ def test_queues_launches_beyond_the_slots_and_refuses_used_numbers(
     play(story, tmp_path, kind, slots=1)
 
 
+@pytest.mark.limits
 @each
 def test_leaks_nothing_in_a_thousand_attempts(kind: str, tmp_path: Path) -> None:
     async def story(ground: Ground) -> None:

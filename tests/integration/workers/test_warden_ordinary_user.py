@@ -23,8 +23,8 @@ ROOT = Path(__file__).parents[3]
 #: seen and ended. For leases, for the size of output files and for imports of a warm attempt it
 #: makes no difference; a subreaper shows in some files that it finds and ends all processes.
 BY_THE_USER = ("mounts", "numbers", "process", "hidden_data")
-#: Root runs all of these for each commit, and an ordinary user one.
-IN_TURN = [
+#: Root runs these in CI, and `make soak` repeats them as an ordinary user.
+REPEATED = [
     ("attempts",),
     ("endpoints",),
     ("deaths",),
@@ -34,6 +34,9 @@ IN_TURN = [
     ("warm",),
     ("warm_ends",),
 ]
+AS_ROOT = pytest.mark.covered_by(
+    "integration/workers/test_warden_attempts.py", "integration/workers/test_warden_deaths.py"
+)
 DEPENDS_ON_THE_USER = (
     "(not subreaper or test_warden_deaths or test_warden_process or test_warden_succession)"
     " and not thousand and not modules_cold"
@@ -93,8 +96,11 @@ def interpreter(folder: Path) -> str:
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="this already is an ordinary user")
 @pytest.mark.timeout(1000)
-@pytest.mark.rotates("files", always=[BY_THE_USER])
-@pytest.mark.parametrize("files", [BY_THE_USER, *IN_TURN], ids=lambda files: files[0])
+@pytest.mark.parametrize(
+    "files",
+    [BY_THE_USER, *(pytest.param(files, marks=AS_ROOT) for files in REPEATED)],
+    ids=lambda files: files[0],
+)
 def test_warden_works_for_an_ordinary_user(files) -> None:
     folder = Path("/tmp") / f"grampus-nobody-{os.getpid()}"
     folder.mkdir(mode=0o700)

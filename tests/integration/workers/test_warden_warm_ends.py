@@ -15,6 +15,7 @@ from tests.support.processes.warden_ground import ALL_KINDS, is_alive, until
 from tests.support.waiting import PATIENCE
 
 
+@pytest.mark.rotates("kind", always=["pid-namespace"])
 @pytest.mark.parametrize("kind", ALL_KINDS)
 def test_leaves_no_process_of_a_warm_attempt(tmp_path: Path, kind: str) -> None:
     async def story(house: House) -> None:
@@ -86,6 +87,7 @@ def test_reports_a_killed_warm_attempt_when_it_has_ended(
     tell(tmp_path, FAMILY, story, kind=kind)
 
 
+@pytest.mark.rotates("kind", always=["pid-namespace"])
 @pytest.mark.parametrize("kind", ALL_KINDS)
 def test_leaves_no_fork_server_when_the_warden_is_killed(tmp_path: Path, kind: str) -> None:
     async def story(house: House) -> None:

@@ -223,6 +223,7 @@ def test_does_not_reuse_a_process_that_failed_or_left_something(tmp_path):
     tell(tmp_path, story)
 
 
+@pytest.mark.rotates("kind")
 @pytest.mark.parametrize("kind", ALL_KINDS)
 def test_ends_attempts_and_idle_processes_in_each_containment(tmp_path, kind):
     async def story(sharing):

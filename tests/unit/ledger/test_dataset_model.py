@@ -334,6 +334,7 @@ SEEDS = range(examples(SEEDS_OF_CI))
 MORE_SEEDS = [pytest.param(seed, marks=pytest.mark.more_seeds) for seed in SEEDS[SEEDS_OF_CI:]]
 
 
+@pytest.mark.rotates("seed", every=4)
 @pytest.mark.parametrize("seed", [*SEEDS[:SEEDS_OF_CI], *MORE_SEEDS])
 def test_each_task_sees_what_plain_python_would_show_it(seed):
     History(seed).play()
@@ -363,6 +364,7 @@ REMOVALS = {
 }
 
 
+@pytest.mark.teeth
 @pytest.mark.parametrize("rule", REMOVALS)
 def test_the_model_fails_without_a_rule(rule, monkeypatch):
     seed, function, replacement = REMOVALS[rule]

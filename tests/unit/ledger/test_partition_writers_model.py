@@ -213,6 +213,7 @@ class History:
                 assert run.todo[index] & taken, "it waits without a cause"
 
 
+@pytest.mark.rotates("seed", every=3)
 @pytest.mark.parametrize("seed", [*range(10), 16])
 def test_histories_agree_with_the_model(seed):
     History(seed).play()
@@ -246,6 +247,7 @@ RULES = {
 }
 
 
+@pytest.mark.teeth
 @pytest.mark.parametrize("rule", RULES)
 def test_the_model_needs_each_rule(rule, monkeypatch):
     first, *patch = RULES[rule]
