@@ -46,6 +46,7 @@ def test_an_author_deploys_within_a_pattern_and_only_authors_read_code(tmp_path)
             refused = await other.send("POST", path, body)
             assert (refused.status_code, "etl_a" in refused.text) == (409, False)
         assert (await other.get("/sources/shop"))["members"] == []
+        assert (await other.get("/sources/shop"))["is_guarded"] is True  # For clients of 0.8.
 
         diff = await ci.get("/workflows/etl_a/diff")
         assert [(x["diff"], x["note"]) for x in diff["files"]] == [
