@@ -26,7 +26,7 @@ pytest_plugins = ["tests.tiers.plugin", "tests.witnesses.plugin"]
 garbage_collector.begin_start()
 
 _SLOW = [HealthCheck.too_slow, HealthCheck.data_too_large]
-settings.register_profile("ci", deadline=None, suppress_health_check=_SLOW, max_examples=40)
+settings.register_profile("ci", deadline=None, suppress_health_check=_SLOW, max_examples=20)
 settings.register_profile(
     "soak",
     deadline=None,

@@ -120,6 +120,7 @@ def content(generation: Generation) -> tuple[str, int]:
         ledger.close()
 
 
+@pytest.mark.rotates("number")
 @pytest.mark.parametrize("number", [0, 3])
 def test_a_snapshot_is_laid_down_whole_or_not_at_all(tmp_path: Path, number: int) -> None:
     template = tmp_path / "template"

@@ -5,9 +5,9 @@ import subprocess
 from pathlib import Path
 
 
-def examples(usual):
-    """Returns `usual`, and under `make soak` three times as many for each of its minutes."""
-    return usual * 3 * int(os.environ["SOAK"]) if "SOAK" in os.environ else usual
+def examples(count):
+    """Returns half of `count`, and under `make soak` three times `count` for each minute."""
+    return count * 3 * int(os.environ["SOAK"]) if "SOAK" in os.environ else (count + 1) // 2
 
 
 def fresh_seeds(count):

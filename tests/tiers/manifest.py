@@ -15,8 +15,8 @@ DURATIONS = "tests/tiers/durations.txt"
 #: Markers that take a case out of CI.
 SOAK_MARKERS = ("more_seeds", "teeth", "covered_by", "limits")
 OUTSIDE_CI = ("peers", *SOAK_MARKERS)
-#: Decorators from other modules, and the marker that each of them applies.
-_DECORATORS = {"@soaks": "more_seeds", "in_turn(": "rotates"}
+#: Helpers from other modules that apply a marker, or that try more examples in the soak.
+_HELPERS = {"@soaks": "more_seeds", "in_turn(": "rotates", "examples import": "more_seeds"}
 _HEAD = """\
 # Seconds, which only balance the order of the files and the shards of a release. CPU time includes
 # child processes. `make durations` writes the files, and `make release-report` the other jobs.
@@ -68,7 +68,7 @@ def markers_of(file, root=ROOT):
     """Reads the markers without importing the file, which may need a heavy program."""
     source = (root / file).read_text()
     found = set(re.findall(r"\bmark\.(\w+)", source))
-    found |= {marker for decorator, marker in _DECORATORS.items() if decorator in source}
+    found |= {marker for helper, marker in _HELPERS.items() if helper in source}
     if file.startswith("tests/browser/"):
         found.add("browser")
     return found - {"parametrize", "skipif", "timeout", "usefixtures", "filterwarnings"}

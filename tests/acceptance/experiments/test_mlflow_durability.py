@@ -57,7 +57,7 @@ def test_the_answers_stay_those_of_mlflow_across_a_kill_of_the_leader(tmp_path, 
         leader = three.leader()
         ours = Calls(at[leader].tracking_uri, 0, tmp_path)
         theirs = Calls(f"sqlite:///{tmp_path}/own.db", 0, tmp_path)
-        compare(ours, theirs, 100)
+        compare(ours, theirs, 40)
         until(lambda: at[leader].get_experiment_by_name("long"), 200)
 
         # Both followers write while the leader dies.

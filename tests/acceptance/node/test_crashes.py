@@ -23,7 +23,7 @@ from grampus.errors import GrampusError
 from grampus.sdk.client import Client
 from tests.support.processes.node import Ground, Node, until
 
-ROUNDS = 22
+SEED = int(os.environ.get("CRASH_SEED", "1"))
 #: A task holds a lock as long as one of its processes lives: the kernel says if two overlap.
 TASK = r"""
 name=$GRAMPUS_RUN.$GRAMPUS_TASK
@@ -98,9 +98,9 @@ def hurt(chance: random.Random, node: Node) -> bool:
     return what in ("node", "both", "all", "term")
 
 
-@pytest.mark.parametrize("seed", [int(os.environ.get("CRASH_SEED", "1"))])
-def test_whatever_dies_every_run_comes_to_its_end(tmp_path: Path, seed: int) -> None:
-    chance = random.Random(seed)
+@pytest.mark.parametrize("rounds", [10, pytest.param(22, marks=pytest.mark.more_seeds)])
+def test_whatever_dies_every_run_comes_to_its_end(tmp_path: Path, rounds: int) -> None:
+    chance = random.Random(SEED)
     ground = Ground(tmp_path)
     place = tmp_path / "place"
     place.mkdir()
@@ -111,7 +111,7 @@ def test_whatever_dies_every_run_comes_to_its_end(tmp_path: Path, seed: int) -> 
         with ground.client() as client:
             client.apply(file)
         submitter.start()
-        for _ in range(ROUNDS):
+        for _ in range(rounds):
             time.sleep(chance.uniform(0, 0.7))
             if hurt(chance, node):
                 node.kill()

@@ -125,6 +125,12 @@ def node(ground: Ground) -> Iterator[Node]:
         yield node
 
 
+@pytest.mark.covered_by(
+    "acceptance/workers/test_warm.py"
+    "::test_elements_with_reuse_share_processes_across_a_kill_of_the_node",
+    "integration/workers/test_worker_recovery.py"
+    "::test_a_python_attempt_is_taken_over_with_its_bundle_and_its_result",
+)
 def test_warm_attempts_outlive_kill_9_of_the_node(ground: Ground) -> None:
     mounts, changes = Mounts(), select.poll()
     node = ground.start(slots=4).ready()

@@ -152,6 +152,12 @@ def diary(folder):
     return (folder / "diary").read_text().split()
 
 
+@pytest.mark.covered_by(
+    "unit/sdk/test_sdk_dynamic_differential.py::test_idioms",
+    "acceptance/workflows/test_dynamic_workflows.py::test_a_killed_driver_replays",
+    "acceptance/workflows/test_workflow_calls.py"
+    "::test_an_unpublished_trial_and_local_give_what_python_gives",
+)
 def test_idioms_and_generated_programs(ground, client, tmp_path):
     path = write_dynamic(
         tmp_path, "\n".join([*DYNAMIC_IDIOMS, *ASYNC_IDIOMS, generated_dynamic(0)])

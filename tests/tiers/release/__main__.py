@@ -62,12 +62,11 @@ class Release:
         self._report_name = "report.txt" if self._is_complete else f"part-{number}-of-{count}.txt"
 
     def _applicable(self):
-        """A file's source only speaks for its markers if pytest hasn't collected it."""
         markers = self._records.markers_by_file()
         return [
             job
             for job in self._jobs
-            if job.applies_to(markers.get(job.file, self._costs.markers_of(job)))
+            if job.applies_to(markers.get(job.file, set()) | self._costs.markers_of(job))
         ]
 
     def print_plan(self):

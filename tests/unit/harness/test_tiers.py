@@ -34,7 +34,7 @@ def test_whatever_covers_another_test_runs_in_ci():
 
 
 def test_make_test_has_the_promise_about_dates():
-    assert "quick" in tiers_of("unit/ledger/test_dates_promise.py")
+    assert tiers_of("unit/ledger/test_dates_promise.py") == "quick peers soak"
     assert all((manifest.ROOT / folder).is_dir() for folder in selection.QUICK_FOLDERS)
 
 

@@ -330,7 +330,7 @@ class History:
 
 
 SEEDS_OF_CI = 36
-SEEDS = range(examples(SEEDS_OF_CI))
+SEEDS = range(max(SEEDS_OF_CI, examples(SEEDS_OF_CI)))
 MORE_SEEDS = [pytest.param(seed, marks=pytest.mark.more_seeds) for seed in SEEDS[SEEDS_OF_CI:]]
 
 

@@ -42,7 +42,7 @@ def test_idioms(tmp_path: Path, body: str) -> None:
     assert_same(write(tmp_path, body, in_project=False))
 
 
-@pytest.mark.rotates("seed", always=range(10))
+@pytest.mark.rotates("seed", every=10)
 @pytest.mark.parametrize("seed", range(40))
 def test_generated_programs(tmp_path: Path, seed: int) -> None:
     assert_same(write(tmp_path, generated(seed)))
