@@ -33,7 +33,6 @@ const TITLES: Record<string, string> = {
   no_isolation: "Worker * can't isolate teams",
   scrub_overdue: "Server * can't check its files",
   backup_failed: "The backup of server * has failed",
-  exposed_service: "Service * can be reached without a login",
   held_workflow: "* is held since the upgrade",
   private_notebook: "* shows a private notebook to its viewers",
   bucket: "The bucket is unavailable",
@@ -41,7 +40,6 @@ const TITLES: Record<string, string> = {
   many_sessions: "Sessions are running out",
   many_watches: "Server * has many watches",
   many_commands: "Worker * runs many commands",
-  open_keys: "Some workflows can use every team's keys",
   skipped_ticks: "* keeps skipping run dates",
 }
 

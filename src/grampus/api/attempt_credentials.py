@@ -37,7 +37,7 @@ from grampus.domain.service import WORKBENCH
 from grampus.domain.tracking.mlflow_address import MLFLOW_PATH
 from grampus.domain.workbench import is_interpreter
 from grampus.errors import Unauthorized
-from grampus.ledger.access.scopes import read_task_rights
+from grampus.ledger.access.scopes import read_scope
 from grampus.ledger.reservations.queries import read_barred
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import LiveAttemptView
@@ -101,8 +101,8 @@ class AttemptCredentials:
             else:
                 return None
         elif kind is CallerKind.TASK:
-            pattern, has_all_keys = await self._backend.reads.query(read_task_rights, attempt.run)
-            teams = () if has_all_keys else (await self._directory.table()).teams
+            pattern = (await self._backend.reads.query(read_scope, attempt.run)).pattern
+            teams = (await self._directory.table()).teams
             account = account_of_tasks(pattern, attempt.workflow)
             grants = (Grant(Role.VIEWER if attempt.only_reads_models else Role.OPERATOR, pattern),)
         elif kind is CallerKind.KERNEL:

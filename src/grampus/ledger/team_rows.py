@@ -21,12 +21,6 @@ def awaits_team(db: Database, name: str, version: int) -> bool:
     return not db.one(sql, (name, version)) and bool(find_team(db, name))
 
 
-def has_all_keys(db: Database, name: str, version: int) -> bool:
-    """Returns True if a version may use every team's keys. Applying it then makes a new one."""
-    sql = "SELECT has_all_keys FROM version_scope WHERE workflow = ? AND version = ?"
-    return bool(db.value(sql, (name, version)))
-
-
 def find_team(db: Database, name: str) -> str | None:
     """Returns the longest pattern of any author that matches the name."""
     patterns = [name, *(f"{name[:end]}*" for end in range(len(name) + 1))]

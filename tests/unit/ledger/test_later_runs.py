@@ -4,7 +4,7 @@ import pytest
 
 from grampus.api.reruns.preview import warn_of_later_run
 from grampus.domain.run import AttemptState
-from grampus.domain.workflow import Airflow, Shell, Task
+from grampus.domain.workflow import Shell, Task
 from grampus.ledger.runs.commands import RetryRun
 from tests.support.worlds.datasets_site import Site
 from tests.unit.ledger.test_kept_events import Shop, run_of
@@ -12,10 +12,16 @@ from tests.unit.ledger.test_kept_events import Shop, run_of
 FAILED, SUCCEEDED = AttemptState.FAILED, AttemptState.SUCCEEDED
 
 
+@pytest.fixture(autouse=True)
+def as_for_a_dag(monkeypatch):
+    """Other workflows can't be retried after a later success of their date."""
+    for module in "api.reruns.preview", "ledger.runs.apply.control", "ledger.runs.apply.parts":
+        monkeypatch.setattr(f"grampus.{module}.why_superseded", lambda *_: "")
+
+
 def with_load():
-    """Only a DAG can be retried after a later success of its date."""
     site = Site()
-    site.publish("load", Task("it", Shell("true"), airflow=Airflow("dags.py", "load", "it")))
+    site.publish("load", Task("it", Shell("true")))
     return site
 
 

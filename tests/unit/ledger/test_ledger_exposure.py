@@ -1,12 +1,19 @@
-"""A revision is rejected if the network can reach its port, unless it says so or is older."""
+"""A revision is rejected if the network can reach its port, unless it says so."""
+
+import re
 
 import pytest
+from msgspec.structs import replace
 
+from grampus.domain.definition.dropped_options import describe_dropped_options
 from grampus.domain.service import EXPOSED, WORKBENCH, ReplicaState
-from grampus.domain.workflow import Shell, StepwiseUpdate
+from grampus.domain.workflow import Endpoint, Shell, StepwiseUpdate
+from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.migrations.definitions import convert
+from grampus.ledger.migrations.scripts import migrations
+from grampus.ledger.services.commands import RestartService, RollBackService
 from grampus.ledger.services.exposure import REFUSAL
-from grampus.ledger.services.queries.exposure import list_exposed
-from tests.support.worlds.services_book import ServiceBook
+from tests.support.worlds.services_book import ServiceBook, definition
 
 
 class Book(ServiceBook):
@@ -61,7 +68,7 @@ def test_a_first_revision_stops_its_service_until_it_is_corrected():
 def test_a_service_that_says_it_is_exposed_runs_without_a_note():
     book = Book()
     service = book.publish("open", exposed=True)
-    assert (service.ready, service.note, list_exposed(book.queries)) == (2, "", [])
+    assert (service.ready, service.note) == (2, "")
     assert (book.publish("open").rejected, book.serving()) == (REFUSAL, [1, 1])
 
 
@@ -72,3 +79,33 @@ def test_the_notebook_server_is_never_rejected():
     book.tell(next(iter(book.live)), True, EXPOSED)
     service = book.service(WORKBENCH)
     assert (service.ready, service.stopped, service.note) == (1, False, "")
+
+
+def test_a_service_from_before_08_gets_the_option_and_never_stops():
+    book = Book(version=15)
+    for text in ("open 1", "open 2"):
+        book.apply("web", text, 2)
+    database, script = book.ledger.database, migrations(15)[-1].script
+    database.execute(re.search(r"INSERT INTO exposed_program[^;]*", script)[0])
+    book.settle()
+    book.apply("other", "open 1", 0)
+    assert book.serving() == [2, 2]
+
+    book.do(RaiseVersion(book.at, 16))
+    assert not book.queries.workflow("other").definition.service.exposed
+    for command, version in (RestartService, 2), (RollBackService, 3):
+        book.do(command(book.at, "web", "ann"))
+        book.settle()
+        assert (book.serving(), book.service().rejected) == ([version] * 2, "")
+    converted = book.queries.workflow("web").definition
+    (note,) = describe_dropped_options(converted, definition("web", "open 3"))
+    assert "drops `exposed`" in note
+    assert describe_dropped_options(converted, converted) == []
+    assert (book.publish("open 3").rejected, book.serving()) == (REFUSAL, [3, 3])
+
+
+def test_the_conversion_leaves_a_service_alone_that_needs_no_such_option():
+    plain = definition("web", "open")
+    without_port = replace(plain, tasks=(replace(plain.tasks[0], endpoint=Endpoint(port=False)),))
+    for each in without_port, definition(WORKBENCH, "open"):
+        assert convert(each.content(), was_exposed=True) == each

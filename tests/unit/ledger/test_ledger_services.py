@@ -341,19 +341,16 @@ def test_a_late_report_of_an_ended_attempt_changes_nothing() -> None:
     assert (book.do(older), book.events, len(book.keys())) == ("done", [], 1)
 
 
-@pytest.mark.parametrize(
-    ("pattern", "is_earlier", "expected"), [("w*", 0, "w*"), ("w*", 1, ""), ("*", 0, "")]
-)
-def test_gateways_learn_the_team_of_a_replica(pattern, is_earlier, expected) -> None:
+@pytest.mark.parametrize(("pattern", "expected"), [("w*", "w*"), ("*", "")])
+def test_gateways_learn_the_team_of_a_replica(pattern, expected) -> None:
     book = ServiceBook(workers=1)
     book.apply()
     book.settle()
     assert [each.scope for each in list_scoped_endpoints(book.queries)] == [""]
     book.do(AddPerson(book.at, "anna"))
     book.ledger.database.execute(
-        "INSERT INTO version_scope (workflow, version, pattern, user, has_all_keys)"
-        " VALUES ('web', 1, ?, 'anna', ?)",
-        (pattern, is_earlier),
+        "INSERT INTO version_scope (workflow, version, pattern, user) VALUES ('web', 1, ?, 'anna')",
+        (pattern,),
     )
     assert [each.scope for each in list_scoped_endpoints(book.queries)] == [expected]
 

@@ -1,4 +1,4 @@
-"""Names the options that a new version leaves out, where that changes which rows it gets or writes.
+"""Names the options that a new version leaves out, where that changes its rows or its access.
 
 An upgrade may have added them to the published version, so its author's file has never had them.
 """
@@ -23,6 +23,8 @@ def describe_dropped_options(old: Workflow, new: Workflow) -> list[str]:
     for task in new.tasks:
         if task.name in tasks:
             changes += _of_task(tasks[task.name], task)
+    if old.service and new.service and old.service.exposed and not new.service.exposed:
+        changes.append("it drops `exposed`, so it is rejected if the network can reach its port")
     return list(dict.fromkeys(changes))
 
 

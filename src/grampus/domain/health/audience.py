@@ -15,7 +15,6 @@ from grampus.domain.schedules.schedule_names import workflow_of
 _OF_WORKFLOWS = (
     "skipped_ticks",
     "unfinished_dates",
-    "exposed_service",
     "private_notebook",
     "held_workflow",
 )
@@ -50,6 +49,6 @@ def _as_alarm(condition: Condition) -> str:
 
 def _without_details(condition: Condition) -> Condition:
     """Leaves out the bucket's address, and the names that may be another team's."""
-    if condition.kind in ("bucket", "backup_failed", "open_keys"):
+    if condition.kind in ("bucket", "backup_failed"):
         return replace(condition, cause=condition.cause.partition(": ")[0])
     return replace(condition, remedy=re.sub(r" \(grampus run logs [^)]*\)", "", condition.remedy))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 
 from msgspec import Struct
 
@@ -67,22 +67,3 @@ def judge_usage(usage: Usage, node: str = "") -> Iterator[Condition]:
     else:
         cause += f", with {amount(usage.total)} of {amount(usage.limit)}"
     yield Condition(f"many_{usage.what}", node, cause, _REMEDIES[usage.what], "warning")
-
-
-def name_workflows(workflows: Sequence[str]) -> str:
-    names = ", ".join(workflows[:MAX_NAMED])
-    if len(workflows) > MAX_NAMED:
-        names += f" and {len(workflows) - MAX_NAMED} more"
-    return names
-
-
-def judge_open_keys(workflows: Sequence[str]) -> Iterator[Condition]:
-    if workflows:
-        names = name_workflows(workflows)
-        yield Condition(
-            "open_keys",
-            "",
-            f"workflows or services from before the upgrade can use every team's keys: {names}",
-            "check that they only use their own team's keys and shared ones, and deploy them again",
-            "warning",
-        )

@@ -165,17 +165,6 @@ def judge_dates(counts: Mapping[str, Mapping[str, int]]) -> Iterator[Condition]:
         )
 
 
-def judge_exposed(services: Sequence[str]) -> Iterator[Condition]:
-    for name in services:
-        yield Condition(
-            "exposed_service",
-            name,
-            f"other machines can reach the service {name} without a login",
-            "make it listen on 127.0.0.1 only, or set `exposed: true`, and deploy it again",
-            "warning",
-        )
-
-
 def judge_private_notebooks(workflows: Sequence[str]) -> Iterator[Condition]:
     for name in workflows:
         yield Condition(

@@ -53,25 +53,6 @@ def read_scope(queries: RunQueries, run: str) -> Scope:
     return scope_of_run(queries.database, run)
 
 
-def read_task_rights(queries: RunQueries, run: str) -> tuple[str, bool]:
-    """Returns the pattern of `read_scope`, and whether the tasks may use every team's keys."""
-    sql = (
-        "SELECT s.has_all_keys FROM run r JOIN version_scope s"
-        " ON s.workflow = r.workflow AND s.version = r.version WHERE r.id = ?"
-    )
-    has_all_keys = queries.database.value(sql, (run,))
-    return read_scope(queries, run).pattern, bool(has_all_keys)
-
-
-def list_with_all_keys(queries: RunQueries) -> list[str]:
-    """Returns the workflows and services whose newest version may use every team's keys."""
-    rows = queries.database.query(
-        "SELECT w.name FROM workflow w JOIN version_scope s ON s.workflow = w.name"
-        " AND s.version = w.version WHERE s.has_all_keys AND NOT w.deleted ORDER BY w.name"
-    )
-    return [name for (name,) in rows]
-
-
 def account_of(tx: RunTransaction, actor: As) -> str:
     """Returns whose share the keys and sessions of a command count for."""
     if actor.user or not actor.run:

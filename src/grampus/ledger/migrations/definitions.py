@@ -17,10 +17,19 @@ from msgspec.structs import replace
 from grampus.domain.datasets.latest import LATEST, has_latest, latest_of, with_plain_names
 from grampus.domain.datasets.options import in_full, uses_of, write_in_full
 from grampus.domain.definition.previous_release import Fields, schedules_in, without_marks
+from grampus.domain.exposure import may_be_exposed
 from grampus.domain.flow.dataset_order import Usage, find_orders
 from grampus.domain.flow.rules import FlowRules
 from grampus.domain.schedules.schedule_names import schedules_of
-from grampus.domain.workflow import RESULT_CALL, Python, StartWorkflow, Task, Wait, Workflow
+from grampus.domain.workflow import (
+    RESULT_CALL,
+    Endpoint,
+    Python,
+    StartWorkflow,
+    Task,
+    Wait,
+    Workflow,
+)
 
 _OUTPUT = re.compile(r"\{\{ tasks\.(\w+)\.output \}\}")
 _PARAM = re.compile(r"\{\{ params\.\w+ \}\}")
@@ -28,12 +37,17 @@ _AIRFLOW_3 = re.compile(r"apache-airflow(-core)?(\[.*\])?\s*(~=|==|>=?)\s*3")
 
 
 def convert(
-    content: bytes, *, is_before_08: bool = False, partitioned: Set[str] = frozenset()
+    content: bytes,
+    *,
+    is_before_08: bool = False,
+    was_exposed: bool = False,
+    partitioned: Set[str] = frozenset(),
 ) -> Workflow:
     """Returns today's form of a stored version.
 
     The content itself shows most of its age. `is_before_08` is true if it was published before the
-    ledger had apply version 15, and `partitioned` has the names of the partitioned datasets."""
+    ledger had apply version 15, and `partitioned` has the names of the partitioned datasets.
+    `was_exposed` is true for a service whose port 0.8 has let the network reach."""
     stored: Fields = msgspec.json.decode(content)
     _spell_out_tick_defaults(stored)
     workflow = msgspec.convert(without_marks(stored), Workflow)
@@ -43,6 +57,8 @@ def convert(
         workflow = _with_params_in_partitions(workflow)
     if is_before_08:
         workflow = _with_writer_options(workflow, partitioned)
+    if was_exposed:
+        workflow = _with_open_port(workflow)
     return replace(workflow, held=". Also, ".join(dict.fromkeys(causes)) or workflow.held)
 
 
@@ -79,6 +95,14 @@ def _with_writer_options(workflow: Workflow, partitioned: Set[str]) -> Workflow:
         }
         tasks.append(replace(task, writes=writes))
     return replace(workflow, tasks=tuple(tasks))
+
+
+def _with_open_port(workflow: Workflow) -> Workflow:
+    """Nobody knows where a version listens until it runs, and a rejection would stop it."""
+    service, endpoint = workflow.service, workflow.tasks[0].endpoint or Endpoint()
+    if service is None or not endpoint.port or may_be_exposed(workflow):
+        return workflow
+    return replace(workflow, service=replace(service, exposed=True))
 
 
 def _with_params_in_partitions(workflow: Workflow) -> Workflow:

@@ -11,8 +11,16 @@ from grampus.domain.flow.dataset_order import Usage
 from grampus.ledger.migrations.definitions import convert, read_earlier_usages
 from grampus.storage.sqlite import Database
 
-_VERSIONS = """
-SELECT v.name, v.version, v.version <= coalesce(e.version, 0)
+#: SQL condition: the version `v` has a program that was published when any port could be open. A
+#: program is a definition without what can change while the same code listens, so that it stays
+#: the same after a rollback, with other numbers of replicas, and when it follows a model's alias.
+WAS_EXPOSED = """EXISTS (
+    SELECT 1 FROM exposed_program p WHERE p.service = v.name AND p.program = json_remove(
+        CAST(v.content AS TEXT), '$.service', '$.description', '$.tasks[0].model.version'
+    )
+)"""
+_VERSIONS = f"""
+SELECT v.name, v.version, v.version <= coalesce(e.version, 0), {WAS_EXPOSED}
 FROM workflow_version v LEFT JOIN earlier_version e USING (name) ORDER BY v.name, v.version
 """
 _PARTITIONED = """
@@ -28,10 +36,12 @@ WHERE r.workflow = ? AND r.state IN ('QUEUED', 'RUNNING', 'PAUSED', 'CANCELLING'
 def convert_stored_definitions(db: Database) -> None:
     """Call it within the transaction of the migration, at the schema of apply version 15."""
     partitioned = {name for (name,) in db.query(_PARTITIONED)}
-    for name, version, is_before_08 in db.query(_VERSIONS):
+    for name, version, is_before_08, was_exposed in db.query(_VERSIONS):
         sql = "SELECT content FROM workflow_version WHERE name = ? AND version = ?"
         content = db.value(sql, (name, version))
-        converted = convert(content, is_before_08=is_before_08, partitioned=partitioned).content()
+        converted = convert(
+            content, is_before_08=is_before_08, was_exposed=was_exposed, partitioned=partitioned
+        ).content()
         if converted != content:
             sql = "UPDATE workflow_version SET content = ? WHERE name = ? AND version = ?"
             db.execute(sql, (converted, name, version))

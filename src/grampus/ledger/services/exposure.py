@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from grampus.domain.service import EXPOSED, WORKBENCH
-from grampus.domain.spark import is_spark_server
-from grampus.domain.workflow import Serve, Workflow
+from grampus.domain.exposure import may_be_exposed
+from grampus.domain.service import EXPOSED
+from grampus.ledger.previous_release.earlier_access import counts_as_exposed
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.services.commands import ReportHealth
 from grampus.ledger.services.history import record_change
@@ -26,14 +26,6 @@ SELECT p.service, p.run, p.version, r.version
 FROM attempt a JOIN run r ON r.id = a.run JOIN replica p ON p.service = r.workflow AND p.run = r.id
 WHERE a.session = ? AND a.n = ? AND a.ended IS NULL
 """
-#: A program is a definition without what can change while the same code listens, so that it stays
-#: the same after a rollback, with other numbers of replicas, and when it follows a model's alias.
-_WAS_PUBLISHED = """
-SELECT 1 FROM workflow_version v JOIN exposed_program e ON e.service = v.name
-WHERE v.name = ? AND v.version = ? AND e.program = json_remove(
-    CAST(v.content AS TEXT), '$.service', '$.description', '$.tasks[0].model.version'
-)
-"""
 
 
 def judge_exposure(tx: RunTransaction, command: ReportHealth) -> ReportHealth:
@@ -41,22 +33,15 @@ def judge_exposure(tx: RunTransaction, command: ReportHealth) -> ReportHealth:
     if not command.reason.startswith(EXPOSED):
         return command
     row = tx.db.one(_REPLICA, (command.session, command.n))
-    if row is None or _may_be_exposed(tx.graph(row[0], row[3]).workflow):
+    if row is None or may_be_exposed(tx.graph(row[0], row[3]).workflow):
         rest = command.reason.removeprefix(EXPOSED).removeprefix("; ")
         return replace(command, reason=rest)
     name, run, version, _ = row
-    if tx.db.one(_WAS_PUBLISHED, (name, version)):
-        return command  # The reason is what `list_exposed` looks for.
+    if counts_as_exposed(tx, name, version):
+        return command
     _refuse_revision(tx, command.at, name, version)
     end_replica(tx, command.at, name, run, REFUSAL)
     return replace(command, ready=False, reason=REFUSAL)
-
-
-def _may_be_exposed(workflow: Workflow) -> bool:
-    """Where a program of Grampus itself listens isn't the user's choice."""
-    task, service = workflow.tasks[0], workflow.service
-    is_own = workflow.name == WORKBENCH or isinstance(task.action, Serve) or is_spark_server(task)
-    return is_own or service is None or service.exposed
 
 
 def _refuse_revision(tx: RunTransaction, at: int, name: str, version: int) -> None:

@@ -10,10 +10,9 @@ from collections.abc import Iterator, Sequence
 from grampus.clock import Clock
 from grampus.domain.health import work_rules as rules
 from grampus.domain.health.condition import Condition, Unknown
-from grampus.domain.health.crowding import judge_open_keys, judge_usage, usage_of
+from grampus.domain.health.crowding import judge_usage, usage_of
 from grampus.domain.health.damage import judge_damage
 from grampus.domain.health.settings import judge_look_ups, judge_settings
-from grampus.ledger.access.scopes import list_with_all_keys
 from grampus.ledger.apply_versions import CONVERTED_VERSION
 from grampus.ledger.health import queries
 from grampus.ledger.health.usage import read_usage
@@ -27,7 +26,6 @@ from grampus.ledger.runs.events import (
 )
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
-from grampus.ledger.services.queries.exposure import list_exposed
 from grampus.protocol.visits import MAX_COMMANDS
 from grampus.scheduler.core.placement.failing_workers import judge_failing
 from grampus.scheduler.core.scheduler import Scheduler
@@ -42,7 +40,7 @@ class Survey:
     def __init__(self, reads: RunReaders, clock: Clock, workers: WorkerConnections) -> None:
         self._query, self._clock, self._workers = reads.query_with_retries, clock, workers
         self._dates = UnfinishedDates(reads, clock)
-        self._may_have_silent = self._may_have_open_keys = True
+        self._may_have_silent = True
         #: The schedules that may be skipping ticks. None stands for all.
         self._schedules: set[str] | None = None
         #: The published workflows that run a private notebook. None stands for any.
@@ -80,19 +78,10 @@ class Survey:
             *await self._find_skipping(),
             *await self._dates.find(listed),
             *await self._find_private_notebooks(),
-            *rules.judge_exposed(await self._query(list_exposed)),
             *rules.judge_bucket(await self._query(queries.read_bucket_problems)),
             *(each for usage in await self._query(read_usage) for each in judge_usage(usage)),
-            *await self._find_open_keys(),
             *await self._find_held(),
         ]
-
-    async def _find_open_keys(self) -> list[Condition]:
-        if not self._may_have_open_keys:
-            return []
-        workflows = await self._query(list_with_all_keys)
-        self._may_have_open_keys = bool(workflows)
-        return list(judge_open_keys(workflows))
 
     async def _find_held(self) -> list[Condition]:
         """A rollback can bring such a version back."""

@@ -1,21 +1,8 @@
-"""Reads which services are open to the network, and which were stopped for that."""
+"""Reads why a service was stopped, if a rejection has done that."""
 
 from __future__ import annotations
 
-from grampus.domain.service import EXPOSED
 from grampus.ledger.runs.queries.queries import RunQueries
-
-
-def list_exposed(queries: RunQueries) -> list[str]:
-    """Returns the services that may be open only because an earlier release has published them."""
-    rows = queries.database.query(
-        "SELECT DISTINCT p.service FROM replica p"
-        " CROSS JOIN attempt a ON a.run = p.run AND a.ended IS NULL"
-        " CROSS JOIN endpoint e ON e.session = a.session AND e.n = a.n"
-        " WHERE p.stopping IS NULL AND instr(e.reason, ?) = 1 ORDER BY p.service",
-        (EXPOSED,),
-    )
-    return [name for (name,) in rows]
 
 
 def why_stopped(queries: RunQueries, name: str) -> str | None:
