@@ -187,7 +187,7 @@ def check_vault(client: Client, folder: Path) -> None:
     assert [path.read_text() for path in folder.rglob("delay.py")] == [MODEL]
 
 
-@pytest.mark.rotates("release", always=["373c609", NEWEST])
+@pytest.mark.rotates("release", always=[NEWEST])
 @pytest.mark.parametrize("release", with_marks(RELEASES))
 def test_the_folder_of_a_lone_node_opens_and_its_runs_go_on(release: str, tmp_path: Path) -> None:
     unpack(release, "node", tmp_path)

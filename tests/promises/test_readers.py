@@ -47,6 +47,7 @@ REMOVALS = {
 }
 
 
+@pytest.mark.teeth
 @pytest.mark.parametrize("rule", REMOVALS)
 def test_the_model_fails_without_a_rule(rule, monkeypatch):
     function, replacement = REMOVALS[rule]

@@ -28,7 +28,7 @@ from tests.support.simulators.linearizability.history import (
     Wrote,
 )
 
-pytestmark = pytest.mark.covered_by("unit/harness/test_testing_linearizability_checker.py")
+pytestmark = pytest.mark.covered_by("integration/keys/test_testing_linearizability_checker.py")
 
 VALUES = (b"A", b"B", b"C")
 

@@ -129,7 +129,7 @@ def has_reached(cluster: Site, step: int) -> bool:
 
 
 @pytest.mark.covered_by(
-    "unit/ledger/test_rollouts.py::test_a_new_leader_goes_on_with_the_step",
+    "simulation/test_rollouts.py::test_a_new_leader_goes_on_with_the_step",
     "acceptance/services/test_rollout.py"
     "::test_a_version_that_fails_is_rejected_and_no_client_sees_it",
 )

@@ -372,6 +372,10 @@ print(world.ledger.checksum())
 """
 
 
+@pytest.mark.covered_by(
+    "integration/ledger/test_ledger_hash_seeds.py"
+    "::test_logs_with_every_command_give_equal_ledgers_under_different_hash_seeds",
+)
 def test_processes_with_other_hash_seeds_have_the_same_ledger() -> None:
     sums = {
         subprocess.run(
