@@ -244,6 +244,20 @@ def test_a_burst_of_clients_gets_one_handshake_in_several_turns_and_none_after_g
     asyncio.run(scene())
 
 
+def test_a_queue_of_clients_that_have_all_left_gets_no_handshake(nodes: Nodes) -> None:
+    async def scene() -> None:
+        async with line(tls=NodeTls(nodes.server())) as here:
+            for _ in range(20):
+                socket.create_connection(("127.0.0.1", here.server.port)).close()
+            with socket.create_connection(("127.0.0.1", here.server.port)) as patient:
+                handshakes = here.server._handshakes
+                handshakes._accept_connections()
+                (first,) = handshakes._under_way.values()
+                assert first.getpeername() == patient.getsockname()
+
+    asyncio.run(scene())
+
+
 def test_a_patient_client_waits_for_a_server_that_has_done_its_handshake(nodes: Nodes) -> None:
     async def slow(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await asyncio.sleep(0.8)

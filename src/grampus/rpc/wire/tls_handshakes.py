@@ -134,7 +134,7 @@ class Handshakes:
                 self._set_accepting(False)
                 self._pause(_PAUSE_S)
                 return
-            if self._under_way and _has_hung_up(sock):
+            if _has_hung_up(sock):
                 sock.close()
                 continue
             sock.setblocking(False)
