@@ -8,6 +8,7 @@ from grampus.domain.schedules.planned_ticks import previous_tick
 from grampus.domain.schedules.schedule import check_schedule, next_tick, ticks_between
 from grampus.domain.schedules.words import describe_schedule
 from grampus.domain.workflow import Schedule
+from grampus.sdk.loading.yaml.file import read_yaml
 from tests.support.worlds.deadline_world import PARIS, ms
 
 FREE = ("sat", "sun", "2027-01-01", "2027-05-03")
@@ -50,3 +51,10 @@ def test_the_description_names_the_free_days():
 )
 def test_free_days_that_make_no_sense_are_refused(schedule, field):
     assert [each.field for each in check_schedule(schedule)] == [f"schedule.{field}"]
+
+
+def test_a_file_may_write_weekdays_in_any_case():
+    schedule = "{cron: '0 6 * * *', not_on: [Sat, SUN, '2027-01-01']}"
+    text = f"workflow: w\nschedule: {schedule}\ntasks: {{a: {{shell: x}}}}"
+    (declared,), problems = read_yaml(text, "w.yaml")
+    assert (problems, declared.workflow.schedule.not_on) == ([], ("sat", "sun", "2027-01-01"))

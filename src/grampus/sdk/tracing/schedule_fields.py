@@ -20,6 +20,12 @@ from grampus.sdk.tracing.field_reader import (
     text,
 )
 
+
+def _free_days(value: object) -> tuple[str, ...]:
+    """Weekdays may have any case, as in a cron line."""
+    return tuple(each.lower() if each.isalpha() else each for each in names(value))
+
+
 FIELDS: dict[str, Convert] = {
     "cron": text,
     "every": duration,
@@ -31,7 +37,7 @@ FIELDS: dict[str, Convert] = {
     "event": text,
     "where": text,
     "params": json_object,
-    "not_on": names,
+    "not_on": _free_days,
     "after": names,
     "per": one_of(get_args(Per)),
     "paused": boolean,
