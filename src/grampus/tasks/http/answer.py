@@ -27,6 +27,9 @@ _TEXT = re.compile(
 #: Bytes that no text contains ("binary data byte" of WHATWG MIME Sniffing). They decide when no
 #: type is declared.
 _BINARY = re.compile(rb"[\x00-\x08\x0b\x0e-\x1a\x1c-\x1f]")
+_JSON_ESCAPES = re.compile(r'(\\u[0-9A-Fa-f]{4}|\\["\\/bfnrt])+')
+#: Browsers read these labels as windows-1252, and so servers send that under them.
+_LATIN_1 = ("iso-8859-1", "latin1", "latin-1")
 
 
 def decode_body(content: bytes, declared: str) -> tuple[Any, str | None]:
@@ -55,11 +58,18 @@ def decode_body(content: bytes, declared: str) -> tuple[Any, str | None]:
 
 
 def has_text(content: bytes, declared: str, text: str) -> bool:
-    """Searches the body as it was sent, even if it is JSON."""
+    """Searches the body as it was sent. JSON may spell `é` as an escape, so it is also searched
+    without those."""
     header = Message()
     header["Content-Type"] = declared
     body = _decode(content, header.get_content_charset())
-    return text.encode() in content if body is None else text in body
+    if body is None:
+        return text.encode() in content
+    return text in body or text in _JSON_ESCAPES.sub(_unescape, body)
+
+
+def _unescape(escapes: re.Match[str]) -> str:
+    return str(json.loads(f'"{escapes[0]}"'))
 
 
 def decompress(content: bytes, packing: str, limit: int) -> bytes:
@@ -103,7 +113,8 @@ def _decode(content: bytes, charset: str | None) -> str | None:
     """Returns the text, or None if it is neither in `charset` nor in UTF-8, which most servers send
     when they declare a wrong charset."""
     marked = encoding_of(content, needs_mark=True)
-    for name in filter(None, (None if marked == "utf-8" else marked, charset, "utf-8")):
+    meant = "windows-1252" if charset in _LATIN_1 else None
+    for name in filter(None, (None if marked == "utf-8" else marked, meant, charset, "utf-8")):
         try:
             return content.decode(name)
         except (LookupError, ValueError):
