@@ -208,6 +208,24 @@ def render_placeholders(command: str, scope: Mapping[str, Any]) -> str:
     return "".join(done)
 
 
+def render_pieces(text: str, scope: Mapping[str, Any]) -> list[str]:
+    """Returns what `render` would join: the values as text, and the template's own text as `Raw`.
+    A value with `| raw` or `| urlencode` counts as its own text."""
+    if (parts := parse_simple(text)) is None:
+        from grampus.domain.templates.expressions import jinja
+
+        return jinja.render_pieces(text, scope)
+    pieces: list[str] = []
+    for part in parts:
+        if isinstance(part, Insertion):
+            value = _resolve(part.path, scope)
+            inserted = to_text(file_of(value) if part.as_file else value)
+            pieces.append(Raw(inserted) if part.raw else str.__str__(inserted))
+        elif part:
+            pieces.append(Raw(part))
+    return pieces
+
+
 def sole_reference(text: str) -> Path | None:
     """Returns the path of the value if `text` inserts one value as text and has nothing else."""
     match [part for part in parse_simple(text) or () if part != ""]:

@@ -15,10 +15,11 @@ from urllib.parse import unquote
 import httpx
 from msgspec import Struct
 
-from grampus.domain.templates.template import evaluate, render
+from grampus.domain.templates.template import evaluate, render, render_pieces
 from grampus.domain.templates.value_text import json_of
 from grampus.domain.workflow import Http
 from grampus.tasks.failure import TaskFailure, class_names
+from grampus.tasks.http.url_values import join_form, join_url
 
 #: Headers that are added unless the user gives them.
 _DEFAULT_HEADERS = {"Accept": "*/*", "User-Agent": "grampus", "Accept-Encoding": "gzip, deflate"}
@@ -56,7 +57,8 @@ class Request(Struct, frozen=True):
 
 def build_request(action: Http, scope: Mapping[str, Any]) -> Request:
     """Returns the request of a task. Raises TaskFailure if it cannot be sent."""
-    typed, headers = render(action.url, scope, quote=False).strip(), dict[str, str]()
+    typed = join_url(render_pieces(action.url, scope), is_path=action.connection is not None)
+    headers: dict[str, str] = {}
     if action.connection is not None:
         typed, headers = _with_connection(typed, scope["connections"][action.connection])
     try:
@@ -82,7 +84,7 @@ def build_request(action: Http, scope: Mapping[str, Any]) -> Request:
         url = httpx.URL(_USER.sub("", typed, count=1))
     content = None
     if action.body is not None:
-        content = _content(action.body, scope)
+        content = _content(action.body, scope, _is_form(headers))
     elif action.json is not None:
         content = _json(name, evaluate(action.json, scope))
         if "content-type" not in there:
@@ -118,11 +120,20 @@ def _url(url: httpx.URL) -> httpx.URL:
     return url
 
 
-def _content(body: str, scope: Mapping[str, Any]) -> bytes:
+def _is_form(headers: Mapping[str, str]) -> bool:
+    kinds = (text for key, text in headers.items() if key.lower() == "content-type")
+    return any(each.lower().startswith("application/x-www-form-urlencoded") for each in kinds)
+
+
+def _content(body: str, scope: Mapping[str, Any], is_form: bool) -> bytes:
     """Returns the body. If the template stands for bytes that another task returned, these are sent
     unchanged."""
     value = evaluate(body, scope)
-    return value if isinstance(value, bytes) else render(body, scope, quote=False).encode()
+    if isinstance(value, bytes):
+        return value
+    if is_form:
+        return join_form(render_pieces(body, scope)).encode()
+    return render(body, scope, quote=False).encode()
 
 
 def _header_value(request: str, name: str, text: str) -> str:

@@ -21,6 +21,7 @@ from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.templates.expressions.date_filters import DATE_FILTERS, LIST_FILTERS
 from grampus.domain.templates.expressions.dolphinscheduler.values import DOLPHIN_FILTERS
 from grampus.domain.templates.expressions.sandbox import (
+    AROUND_PIECE,
     ENVIRONMENT,
     FILTERS,
     check_length,
@@ -37,6 +38,7 @@ from grampus.domain.templates.references import (
     ROOTS,
     SECRET_ROOTS,
     WARN,
+    Raw,
     References,
     ReferenceSets,
     TemplateError,
@@ -406,9 +408,13 @@ def only_expression(tree: nodes.Template) -> nodes.Node | None:
 
 def render(text: str, scope: Mapping[str, Any], quote: bool) -> str:
     """Returns `text` with its values. Raises TemplateError."""
+    return _render(lambda: _compiled(text, quote, IS_CONDITION in scope), scope)
+
+
+def _render(make: Callable[[], jinja2.Template], scope: Mapping[str, Any]) -> str:
     parts, size = [], 0
     try:
-        for part in _compiled(text, quote, IS_CONDITION in scope).generate(scope):
+        for part in make().generate(scope):
             size += len(part)
             check_length(size)
             parts.append(part)
@@ -427,6 +433,19 @@ def render_placeholders(text: str, scope: Mapping[str, Any]) -> str:
         return ENVIRONMENT.from_string(tree).render({**scope, WARN: None})
     except Exception as error:
         raise _as_template_error(error) from error
+
+
+def render_pieces(text: str, scope: Mapping[str, Any]) -> list[str]:
+    """See `template.render_pieces`."""
+    tree = _tree(text, is_condition=False)
+    for output in tree.find_all(nodes.Output):
+        for index, child in enumerate(output.nodes):
+            is_encoded = isinstance(child, nodes.Filter) and child.name in ("raw", "urlencode")
+            if not (is_encoded or isinstance(child, nodes.TemplateData)):
+                output.nodes[index] = _filtered(child, "as piece")
+    tree.set_environment(ENVIRONMENT)
+    pieces = _render(lambda: ENVIRONMENT.from_string(tree), scope).split(AROUND_PIECE)
+    return [each if n % 2 else Raw(each) for n, each in enumerate(pieces) if each or n % 2]
 
 
 def evaluate(text: str, scope: Mapping[str, Any]) -> Any:

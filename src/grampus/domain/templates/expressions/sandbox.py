@@ -49,6 +49,8 @@ FILTERS = frozenset(
     " wordcount".split()
 ).union(DOLPHIN_FILTERS)
 #: Filters for text. For an enum member, they use its value.
+#: Sets a value apart from the text around it. No valid text has this half of a character.
+AROUND_PIECE = "\ud800"
 _TEXT_FILTERS = "capitalize lower string title trim truncate upper urlencode wordcount".split()
 NO_FORMAT = "`%` is for numbers here; join strings with `~`, as in ('0' ~ tick.month)[-2:]"
 _PLAIN = frozenset({str, int, float, bool, type(None)})
@@ -301,6 +303,7 @@ def _environment() -> _Sandbox:
         "join": _join,
         "tojson": lambda value: json_of(to_native(value)),
         "as placeholder": _as_placeholder,
+        "as piece": lambda value: f"{AROUND_PIECE}{to_text(to_native(value))}{AROUND_PIECE}",
         **{f"quote {context}": _quoter(context) for context in contexts},
     }
     environment.tests = {**environment.tests, **TESTS}
