@@ -12,8 +12,6 @@ from grampus.domain.scalars.size import describe_size
 
 #: The part of a share, or of a whole limit, from which on it is a condition.
 CROWDED_PART = 0.8
-#: How many workflows a condition names.
-MAX_NAMED = 10
 _REMEDIES = {
     "keys": "find them with grampus kv range, and delete some with grampus kv delete --prefix",
     "sessions": "find them with grampus kv sessions, and stop the program that opens them",

@@ -14,13 +14,6 @@ from grampus.ledger.runs.events import RunFinished, RunRetried, RunSubmitted, Ti
 from grampus.ledger.runs.gone_rows import GONE
 from grampus.ledger.succeeded_ticks.apply import RunTick, record_ticks
 
-#: How the reasons begin for which a schedule's own `overlap` or `missed` leaves a tick out.
-_BY_CHOICE = (
-    "overlap: run ",
-    "overlap: a newer tick",
-    "too late, and missed is latest",
-    "too late, and missed is none",
-)
 #: The newest run of a date. One that was cancelled before it started has changed nothing.
 _NEWEST = """
 SELECT r.id, r.state FROM run_tick own JOIN run_tick t USING (workflow, tick, schedule)
@@ -81,22 +74,24 @@ def record_ticks_without_run(tx: RunTransaction, events: list[object]) -> None:
         if type(event) is not TickDone or event.made:
             continue
         name, ticks = event.workflow, (event.first, event.last)
-        paused_by = tx.db.value("SELECT paused_by FROM schedule WHERE workflow = ?", (name,))
+        sql = "SELECT paused, paused_by FROM schedule WHERE workflow = ?"
+        paused, paused_by = tx.db.one(sql, (name,)) or (False, "")
         if paused_by == NEVER_RESUMED:
             sql = "DELETE FROM open_date WHERE schedule = ? AND kind = 'follows'"
             tx.db.execute(sql, (name,))  # It isn't live yet.
             continue
-        rows.add_without_run(tx.db, event.at, name, ticks, _kind_of(event), event.reason)
+        kind = _kind_of(tx, event, is_gone=paused and paused_by == GONE)
+        rows.add_without_run(tx.db, event.at, name, ticks, kind, event.reason)
         rows.add_followers(tx, event.at, workflow_of(name), *ticks)
         rows.forget_oldest(tx.db, name)
 
 
-def _kind_of(event: TickDone) -> rows.Kind:
+def _kind_of(tx: RunTransaction, event: TickDone, *, is_gone: bool) -> rows.Kind:
     if event.outcome == "failed":
         return "failed"
     if event.outcome == "paused":
-        return "missed" if event.reason.endswith(GONE) else "paused"  # Nobody has chosen it.
-    return "excluded" if event.reason.startswith(_BY_CHOICE) else "missed"
+        return "missed" if is_gone else "paused"  # Nobody has chosen it.
+    return "excluded" if tx.is_excluded[event.revision] else "missed"
 
 
 def record_failed_start(tx: RunTransaction, command: FireBackfill) -> None:

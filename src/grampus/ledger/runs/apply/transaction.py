@@ -61,6 +61,8 @@ class RunTransaction:
         #: Whether a wait with a `period` looks at a run. It is read with the run's tick, which
         #: saves `record_period_runs` a statement. That function clears it.
         self.has_periods: dict[str, bool] = {}
+        #: `Outcome.is_excluded` for each `TickDone`, by its revision. The event itself is public.
+        self.is_excluded: dict[int, bool] = {}
         #: The window of the run that the current command creates, until that is stored.
         self.new_window: Window | None = None
 

@@ -69,6 +69,8 @@ class Outcome(NamedTuple):
     kind: str
     reason: str = ""
     run: str = ""
+    #: The schedule's own `overlap` or `missed` has left the tick out, so it isn't a missing date.
+    is_excluded: bool = False
 
 
 class _Row(NamedTuple):
@@ -223,7 +225,7 @@ def skip_ticks(tx: RunTransaction, command: SkipTicks) -> str | Refusal:
     if wrong or command.count < 1:
         return Refusal("conflict", wrong or "no tick is left out")
     if not _is_done(tx, command.workflow, command.first):
-        reason = f"schedule paused by {row.paused_by}"
+        reason, is_excluded = f"schedule paused by {row.paused_by}", False
         if is_for_workflow:
             reason = f"workflow {workflow} is paused"
         elif not row.paused:
@@ -231,7 +233,8 @@ def skip_ticks(tx: RunTransaction, command: SkipTicks) -> str | Refusal:
             is_dag = tx.graph(workflow, row.version).workflow.airflow_rules != 0
             is_by_use = schedule.missed is None and not is_dag
             reason = "too late" if is_by_use else f"too late, and missed is {missed_of(schedule)}"
-        outcome = Outcome(command.reason, reason)
+            is_excluded = not is_by_use and missed_of(schedule) != "all"
+        outcome = Outcome(command.reason, reason, is_excluded=is_excluded)
         _record(
             tx, command.at, command.workflow, command.first, command.last, command.count, outcome
         )
@@ -378,6 +381,7 @@ def record_tick(
 def _announce(
     tx: RunTransaction, at: int, name: str, first: int, last: int, count: int, outcome: Outcome
 ) -> None:
+    tx.is_excluded[tx.next_revision()] = outcome.is_excluded
     tx.emit(
         TickDone, at=at, keep=False, workflow=name, first=first, last=last,
         count=count, outcome=outcome.kind, made=outcome.run, reason=outcome.reason,
@@ -430,12 +434,12 @@ def _fire(tx: RunTransaction, command: FireTick, condition: str) -> Outcome:
     if not is_dag:
         part = part_in_catch_up(tx, command, schedule, others)
         if not part and overlap == "skip" and is_next_due(command):
-            return Outcome("skipped", f"{BY_OVERLAP}a newer tick is due too")
+            return Outcome("skipped", f"{BY_OVERLAP}a newer tick is due too", is_excluded=True)
     if part and overlap != "allow":
         overlap = "queue"
     refusal = _make_room(tx, command, overlap, others)
     if refusal:
-        return Outcome("skipped", refusal)
+        return Outcome("skipped", refusal, is_excluded=overlap == "skip")
     waiting = check_queue(tx, workflow)
     if waiting.refusal and overlap == "allow":
         if not part or count_queued(tx, workflow) >= MAX_QUEUED_RUNS:
