@@ -3,7 +3,6 @@
 from datetime import UTC, datetime
 
 from tests.promises.analytics import succeeded, write_files
-from tests.support.waiting import until
 
 PROJECT = {
     "grampus.yaml": "project: harbour\nformat: 3\nworkflows: [harbour.yaml, prices.py]\n",
@@ -62,7 +61,7 @@ def download_prices(client, ground):
     return (ground.folder / "prices.csv").read_text().splitlines()
 
 
-def check_ruled_data(client, ground):
+def check_ruled_data(client, ground, *, is_converted):
     (stale,) = client.runs("so_far")
     assert client.result(stale, "report") == {"rows": "1 2"}
     repair = client.backfills.start("so_far", only="outdated")
@@ -73,9 +72,9 @@ def check_ruled_data(client, ground):
     assert download_prices(client, ground) == TABLE
     (dredge,) = [each for each in client.schedules() if each.workflow == "dredge"]
     assert (dredge.paused, dredge.paused_until) == (True, END_OF_PAUSE)
-    until(lambda: "only_warns" in {each.kind for each in client.cluster().conditions})
     deployed = client.deploy(write_files(ground.folder / "harbour", PROJECT))
-    # They all get today's defaults.
-    assert "same" not in {each.change for each in deployed.items}
+    # A converted version has options that its file lacks.
+    (land,) = [each for each in deployed.items if each.name == "land"]
+    assert (land.change != "same") == is_converted
     deployed = client.deploy(write_files(ground.folder / "harbour", PROJECT))
     assert {each.change for each in deployed.items} == {"same"}

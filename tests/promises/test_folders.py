@@ -57,6 +57,7 @@ WITHOUT_LASTING_DATA = {*WITHOUT_PRODUCTION, "6317416"}
 WITHOUT_SAFEGUARDS = {*WITHOUT_LASTING_DATA, "dd4689c"}
 WITHOUT_GROWING_DATA = {*WITHOUT_SAFEGUARDS, "1ab573c"}
 WITHOUT_RULED_DATA = {*WITHOUT_GROWING_DATA, "1ccdc8e"}
+BEFORE_08 = {*WITHOUT_RULED_DATA, "6ac7642"}
 
 
 def with_marks(releases):
@@ -118,7 +119,7 @@ def check_all(release: str, client: Client, ground: Ground, *, is_restored: bool
     if release not in WITHOUT_GROWING_DATA:
         check_growing_data(client, ground)
     if release not in WITHOUT_RULED_DATA:
-        check_ruled_data(client, ground)
+        check_ruled_data(client, ground, is_converted=release in BEFORE_08)
 
 
 def check_what_was_there(client: Client, ground: Ground, has_logs: bool) -> None:
