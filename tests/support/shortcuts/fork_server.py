@@ -78,7 +78,9 @@ def ask_for_work_processes(asking):
         ours, theirs = socket.socketpair()
         with ours, theirs:
             socket.send_fds(asking, [json.dumps(request).encode()], [stdin, 2, theirs.fileno()])
-            return subprocess.Popen(["cat"], env=env, stdin=ours, start_new_session=True)
+            return subprocess.Popen(
+                ["cat"], env=env, stdin=ours, stdout=stdout, start_new_session=start_new_session
+            )
 
     if processes := sys.modules.get(f"{WORK_PROCESS}.processes"):
         processes.subprocess = SimpleNamespace(**vars(subprocess) | {"Popen": start})
