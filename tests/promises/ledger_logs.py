@@ -4,7 +4,8 @@
 
 records a version when it is released. It runs the tests of the ledger, replays their commands under
 that version, and keeps the few logs that together take every branch that any of them takes.
-`tests/integration/ledger/test_ledger_released.py` replays them. Never record a released version again.
+`tests/integration/ledger/test_ledger_released.py` replays them. Never record a released version
+again.
 """
 
 from __future__ import annotations
