@@ -5,11 +5,16 @@ from __future__ import annotations
 import pytest
 
 from grampus.domain.flow.calls import Call, Changes, NewCall
-from grampus.domain.workflow import Python, Schedule, StartWorkflow, Task
+from grampus.domain.workflow import Param, Python, Schedule, StartWorkflow, Task
+from grampus.ledger.batch import Batch
 from grampus.ledger.calls.commands import AddCalls
-from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.keys.keyspace import Keyspace
+from grampus.ledger.runs.apply.datasets import date_versions
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import DeleteRun, SubmitRun
 from grampus.ledger.runs.flow_commands import DecideTasks, Decision
-from grampus.ledger.versions import newest
+from grampus.ledger.runs.graph_cache import GraphCache
+from grampus.ledger.succeeded_ticks.tick_links import stamp
 from tests.support.worlds.datasets_site import Site, change, reader, writer
 from tests.unit.ledger.test_dataset_flow import FAILED, play, retry
 from tests.unit.ledger.test_ledger_dataset_runs import PLAIN
@@ -25,13 +30,25 @@ def load_and_mail(*tasks, site=None, **options):
     return site
 
 
-def upgrade(site):
-    site.do(RaiseVersion(site.now, newest()))
-
-
 def by_hand(site, *outcomes):
     site.now += 1
     return play(site, "w", site.now, *outcomes)
+
+
+def reload(site, *outcomes):
+    """Lets a run by hand stand for the newest date. Only releases before 0.8 have recorded that,
+    but it stays in their ledgers."""
+    run, ledger = by_hand(site, *outcomes), site.ledger
+    db = ledger.database
+    date = db.value("SELECT max(tick) FROM data WHERE name = 'w'")
+    batch = Batch(db, ledger.applied_index, 1, ledger.revision)
+    with db.transaction():
+        tx = RunTransaction(batch, GraphCache(), Keyspace(batch), ledger.apply_version, None)
+        (written,) = date_versions._read_before(tx, run, "")
+        replaced = date_versions._read_own(tx, "w", date)["shop"]
+        date_versions._reload(tx, "w", replaced, written._replace(tick=date))
+        stamp(tx, "w", date, ledger.revision)
+    return run
 
 
 def mailed(site, date, workflow="mail"):
@@ -49,6 +66,83 @@ def test_going_back_only_warns_the_readers_whose_data_it_took_back():
     site.go_back(2)
     assert [mailed(site, date) for date in (1, 2)] == [("day1", ""), ("day2", "")]
     assert "shop@5 (which went back to shop@2)" in mailed(site, 3)[1]
+
+
+def test_a_reload_outlives_its_run_and_a_rerun_that_reuses_the_writer():
+    site = load_and_mail(writer(), CHECK)
+    run = play(site, "w", 1, "bad", None)
+    site.do(DeleteRun(site.now, reload(site, "good", None)))
+    site.end(site.rerun(run, "check"))
+    for date in range(2, 7):
+        site.do(DeleteRun(site.now, play(site, "w", date, f"day{date}", None)))
+    site.expire_all()
+    assert mailed(site, 1) == ("good", "")
+
+
+def test_undoing_a_reload_outdates_the_dates_that_used_it():
+    site = load_and_mail()
+    play(site, "w", 1, "good")
+    reload(site, "bad")
+    mailed(site, 1)
+    for version, text in ((1, "good"), (2, "bad")):
+        site.go_back(version)
+        assert site.outdated() == [("mail", 1)]
+        assert (mailed(site, 1), site.outdated()) == ((text, ""), [])
+
+
+@pytest.mark.parametrize("kept", ["good", "better"])
+def test_an_undone_reload_is_not_read_after_the_next_date_has_run(kept):
+    site = load_and_mail()
+    play(site, "w", 1, "good")
+    reload(site, "better")
+    reload(site, "bad")
+    play(site, "w", 2, "tuesday")
+    site.go_back(1 if kept == "good" else 2)
+    for date in range(2, 7):
+        play(site, "w", date, f"day{date}")
+    site.expire_all()
+    assert mailed(site, 1) == (kept, "")
+
+
+@pytest.mark.parametrize("other", ["an earlier date", "a failed run", "other params"])
+def test_undoing_a_reload_does_not_make_another_write_the_dates_own(other):
+    site = load_and_mail(writer(), CHECK, params=(Param("region", default="eu"),))
+    play(site, "w", 2, "good", None)
+    if other == "an earlier date":
+        play(site, "w", 1, "other", None)
+    elif other == "a failed run":
+        by_hand(site, "other", FAILED)
+    else:
+        site.do(SubmitRun(site.now, "us", "w", 1, b'{"region":"us"}', "x", 0, site.now))
+        site.end("us", change("other"))
+        site.end("us")
+    reload(site, "bad", None)
+    assert mailed(site, 2) == ("bad", "")
+    site.go_back(2)
+    text, warning = mailed(site, 2)
+    assert (text, "doesn't see shop@2" in warning) == ("good", True)
+
+
+def test_a_reader_warns_if_its_date_was_undone_with_the_reload():
+    site = load_and_mail()
+    site.put("seed")
+    play(site, "w", 1, "good")
+    reload(site, "bad")
+    play(site, "w", 2, "tuesday")
+    site.go_back(1)
+    assert "went back to shop@1" in mailed(site, 1)[1]
+
+
+def test_undoing_a_reload_does_not_undo_its_date():
+    site = load_and_mail()
+    site.put("seed")
+    play(site, "w", 1, "good")
+    reload(site, "bad")
+    reload(site, "worse")
+    site.go_back(2)
+    assert (site.outdated(), mailed(site, 1)) == ([], ("good", ""))
+    site.go_back(1)
+    assert ("w", 1) in site.outdated()
 
 
 def test_a_date_that_has_built_on_the_load_keeps_its_version():
