@@ -11,7 +11,6 @@ from grampus.api.backend import Backend
 from grampus.api.problems import unwrap_answer
 from grampus.errors import GrampusError, VersionMismatch
 from grampus.ledger.commands import Command
-from grampus.ledger.runs.queries.queries import RunQueries
 
 
 class _ClusterStatus(Struct):
@@ -56,10 +55,3 @@ def _text(new: str, held_back: tuple[str, ...]) -> str:
         f"{new}, which the cluster supports after every server is upgraded: install the newest"
         f" Grampus on {names}"
     )
-
-
-async def require_version(backend: Backend, version: int, what: str) -> None:
-    """Raises VersionMismatch if the cluster is below an apply version."""
-    if not await backend.reads.query(RunQueries.has_version, version):
-        new = f"{what} needs apply version {version}"
-        raise await explain_mismatch(backend, VersionMismatch(new), lambda known: new)

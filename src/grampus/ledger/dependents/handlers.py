@@ -11,9 +11,7 @@ from grampus.ledger.backfills.commands import StartRepair
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dependents.commands import (
     DependentTick,
-    RepairOutdated,
     WithDependents,
-    unpack_ticks,
 )
 from grampus.ledger.runs.apply.runs import find_repeated
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -36,31 +34,17 @@ def apply_with_dependents(tx: RunTransaction, command: WithDependents) -> object
             return Refusal("conflict", "only a rerun has dependents")
     if answer is not None:
         return answer
-    if refusal := _refuse_any(
-        tx, [start for start, _ in command.backfills], len(command.backfills)
-    ):
+    if refusal := refuse_any(tx, [start for start, _ in command.backfills], len(command.backfills)):
         return refusal
     answer = tx.apply(inner)
     if isinstance(answer, Refusal):
         return answer
     for start, ticks in command.backfills:
-        _start_listed(tx, start, ticks, cause)
+        start_listed(tx, start, ticks, cause)
     return answer
 
 
-def repair_outdated(tx: RunTransaction, command: RepairOutdated) -> tuple[str, bool] | Refusal:
-    main, *others = command.backfills
-    if tx.db.one("SELECT 1 FROM backfill WHERE id = ?", (main.backfill,)):
-        return main.backfill, False
-    # Another one with the same range may list other dates, or have passed some of these.
-    if refusal := _refuse_any(tx, command.backfills, len(others)):
-        return refusal
-    for start, ticks in zip(command.backfills, unpack_ticks(command.ticks), strict=True):
-        _start_listed(tx, start, ticks, "" if start is main else main.backfill)
-    return main.backfill, True
-
-
-def _refuse_any(tx: RunTransaction, starts: Sequence[StartRepair], others: int) -> Refusal | None:
+def refuse_any(tx: RunTransaction, starts: Sequence[StartRepair], others: int) -> Refusal | None:
     for start in starts:
         found = answer_without_start(tx, start, others)
         if isinstance(found, Refusal):
@@ -71,7 +55,7 @@ def _refuse_any(tx: RunTransaction, starts: Sequence[StartRepair], others: int) 
     return None
 
 
-def _start_listed(
+def start_listed(
     tx: RunTransaction, start: StartRepair, ticks: Sequence[DependentTick], cause: str
 ) -> None:
     """Its range may overlap that of its cause, if a workflow waits for its own earlier ticks."""

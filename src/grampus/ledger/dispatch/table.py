@@ -50,7 +50,7 @@ from grampus.ledger.dates import commands as dates
 from grampus.ledger.deadlines import commands as deadlines
 from grampus.ledger.deadlines.apply import pass_deadline, pass_run_deadline, plan_deadline
 from grampus.ledger.dependents import commands as dependents
-from grampus.ledger.dependents.handlers import apply_with_dependents, repair_outdated
+from grampus.ledger.dependents.handlers import apply_with_dependents
 from grampus.ledger.deployments import commands as deployments
 from grampus.ledger.deployments.handlers import deploy, record_file_changes
 from grampus.ledger.deployments.origins import record_origin, roll_back_workflow
@@ -96,6 +96,7 @@ from grampus.ledger.pauses import commands as pauses
 from grampus.ledger.pauses.handlers import end_pause, pause_project, pause_until
 from grampus.ledger.pools import commands as pools
 from grampus.ledger.pools.handlers import delete_pool, set_pool, set_pool_rate
+from grampus.ledger.previous_release.listed_repairs import repair_outdated
 from grampus.ledger.publishing import commands as publishing
 from grampus.ledger.publishing.handlers import stage_part, submit_trial_group
 from grampus.ledger.quotas import commands as quotas
