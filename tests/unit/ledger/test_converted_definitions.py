@@ -5,6 +5,7 @@ import pytest
 from msgspec.structs import replace
 
 from grampus.api.definitions.schedule_changes import describe_schedule_changes
+from grampus.domain.definition.dropped_options import describe_dropped_options
 from grampus.domain.definition.previous_release import with_marks
 from grampus.domain.health.work_rules import judge_held
 from grampus.domain.workflow import (
@@ -14,6 +15,7 @@ from grampus.domain.workflow import (
     Param,
     Python,
     Schedule,
+    Service,
     Shell,
     StartWorkflow,
     Task,
@@ -135,6 +137,14 @@ def test_a_plan_names_the_options_that_a_deployment_drops(site):
     for option in ("overlap: skip", "missed: latest", "newest", "sales@latest", "allow_empty"):
         assert f"drops `{option}`" in said
     assert plan(site.queries().workflow("w").definition) == ""
+
+
+def test_a_plan_names_the_open_port_that_a_deployment_closes():
+    closed = Workflow("s", (PLAIN,), service=Service())
+    exposed = replace(closed, service=Service(exposed=True))
+    (note,) = describe_dropped_options(exposed, closed)
+    assert "drops `exposed`" in note
+    assert describe_dropped_options(exposed, exposed) == []
 
 
 def test_old_writers_get_the_options_that_they_implied(site):

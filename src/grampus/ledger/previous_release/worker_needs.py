@@ -26,9 +26,9 @@ from grampus.domain.templates.template import is_simple, is_template, texts_in
 from grampus.domain.training.job_files import splits_files
 from grampus.domain.worker_task import for_worker
 from grampus.domain.workflow import EXPORT_CALL, HOLDOUT_CALL, Python, Shell, Task, Workflow
+from grampus.ledger.previous_release.dataset_formats import needed_by_datasets
 from grampus.ledger.previous_release.task_features import FEATURES
 from grampus.ledger.runs.airflow_waits import read_wait
-from grampus.ledger.runs.dataset_formats import needed_by_datasets
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 

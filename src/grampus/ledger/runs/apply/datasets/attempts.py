@@ -16,6 +16,7 @@ from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Change, version_name
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState
+from grampus.ledger.previous_release.dataset_formats import needed_by_datasets
 from grampus.ledger.previous_release.earlier_versions import only_warns
 from grampus.ledger.runs.apply.datasets.handing_on import leave, record_seen
 from grampus.ledger.runs.apply.datasets.named_partitions import (
@@ -38,7 +39,6 @@ from grampus.ledger.runs.dataset_flow.replacements import find_hidden_base
 from grampus.ledger.runs.dataset_flow.rivals import find_rival
 from grampus.ledger.runs.dataset_flow.selection import Choice, choose, is_about_order
 from grampus.ledger.runs.dataset_flow.turns import Turns
-from grampus.ledger.runs.dataset_formats import needed_by_datasets
 from grampus.ledger.runs.dataset_rows import (
     WROTE_DRAFT,
     VersionKey,
