@@ -398,8 +398,6 @@ export interface components {
         };
         BackfillPreview: {
             /** @default [] */
-            circle: string[];
-            /** @default [] */
             dates: components["schemas"]["DateAnswer"][];
             /** @default [] */
             dependents: components["schemas"]["DependentRun"][];
@@ -431,8 +429,6 @@ export interface components {
             id: string | null;
             /** @default null */
             last: string | null;
-            /** @default false */
-            look_ahead: boolean;
             /** @default 10 */
             max_failed: number;
             /** @default 1 */
@@ -447,8 +443,6 @@ export interface components {
             };
             /** @default false */
             reverse: boolean;
-            /** @default null */
-            since: string | null;
             tasks?: string[];
             /** @default null */
             version: number | null;
@@ -1950,6 +1944,7 @@ export interface components {
             format: "onnx" | "mlflow" | "sklearn" | "callable" | "huggingface" | "files";
             hash: string;
             holdout: string;
+            lenient: boolean;
             manifest: {
                 [key: string]: unknown;
             };
@@ -1972,6 +1967,8 @@ export interface components {
             from_run: components["schemas"]["RunFilesRequest"] | null;
             /** @default null */
             if_version: number | null;
+            /** @default false */
+            lenient: boolean;
             /** @default null */
             manifest: components["schemas"]["Manifest"];
             /** @default {} */
@@ -3067,10 +3064,6 @@ export interface components {
             postpone: boolean;
             /** @default null */
             start: string | null;
-            /** @default false */
-            strict: boolean;
-            /** @default false */
-            tick_rules: boolean;
             /** @default UTC */
             tz: string;
             /** @default null */
@@ -3461,7 +3454,7 @@ export interface components {
         };
         SourceAnswer: {
             commit: string;
-            is_guarded: boolean;
+            readonly is_guarded: boolean;
             members: components["schemas"]["SourceMember"][];
             name: string;
             number: number;
@@ -3786,8 +3779,6 @@ export interface components {
             spark: string | null;
             /** @default null */
             stall: number | null;
-            /** @default false */
-            strict: boolean;
             /** @default  */
             task_group: string;
             /** @default null */
@@ -4214,12 +4205,8 @@ export interface components {
             order_only: boolean;
             /** @default null */
             period: string | null;
-            /** @default false */
-            strict: boolean;
             /** @default null */
             tick: string | null;
-            /** @default false */
-            tick_rules: boolean;
             /** @enum {unknown} */
             type: "wait";
             /** @default null */
@@ -4275,15 +4262,12 @@ export interface components {
             atomic: boolean;
             /** @default null */
             bundle: string | null;
-            /**
-             * @default 0
-             * @enum {unknown}
-             */
-            data_rules: 0 | 3;
             /** @default null */
             deadline: components["schemas"]["Deadline"] | null;
             /** @default  */
             description: string;
+            /** @default  */
+            held: string;
             /** @default  */
             imported_from: string;
             /** @default false */
