@@ -123,4 +123,6 @@ def test_the_commands_of_the_release_are_encoded_as_it_did(ledger):
     """If this fails, a new field isn't at the end, or is missing in `NEW_FIELDS`."""
     logs = read_logs(versions.RELEASED)
     for data in {command for log in logs for entry in log.entries for command in entry}:
-        assert encode_command(ledger._decoder.decode(data)) == data
+        # Some recorded commands have an integer for a float, so their bytes can differ.
+        again = encode_command(ledger._decoder.decode(data))
+        assert msgspec.msgpack.decode(again) == msgspec.msgpack.decode(data)
