@@ -9,6 +9,7 @@ from pathlib import Path
 
 import httpx
 
+from tests.promises.publishing_again import check_versions
 from tests.support.requirements import AIRFLOW_PYTHON
 from tests.support.waiting import until
 
@@ -209,10 +210,10 @@ def evict_large_blobs(folder):
             path.unlink()
 
 
-def check_analytics(client, ground, *, is_restored):
+def check_analytics(client, ground, *, is_restored, is_converted):
     check_large_result(client, is_restored)
     check_cache(client, is_restored)
-    check_project(client, ground)
+    check_project(client, ground, is_converted)
     check_dynamic_run(client, ground)
     check_dag(client)
     check_experiment(client)
@@ -227,13 +228,12 @@ def check_large_result(client, is_restored):
     assert client.result(succeeded(client, run), "measure") == len(LARGE)
 
 
-def check_project(client, ground):
-    """The stored bundle runs, and the project can be deployed again in format 3."""
+def check_project(client, ground, is_converted):
+    """The stored bundle runs, and the project can be deployed again."""
     run = succeeded(client, client.submit("revenue"))
     assert client.result(run, "total") == "13.49 EUR"
     deployed = client.deploy(write_files(ground.folder / "analytics", PROJECT))
-    versions = {each.name: each.version for each in deployed.items}
-    assert versions == {"revenue": 2, "sample": 2, "tune": 2}, versions
+    check_versions(deployed.items, ["revenue", "sample", "tune"], is_converted=is_converted)
 
 
 def check_cache(client, is_restored):
@@ -275,7 +275,7 @@ def check_dag_runs(client, ground):
     assert client.task(old, "load").attempts[-1].ended > old.ended
     assert client.result(succeeded(client, new), "load") == {"return_value": "2025-01-01 us 14"}
     deployed = client.deploy(write_files(ground.folder / "warehouse", DAGS))
-    assert [(each.before, each.version) for each in deployed.items] == [(1, 2)]
+    assert [(each.before, each.version) for each in deployed.items] == [(1, 1)]
 
 
 def check_experiment(client):

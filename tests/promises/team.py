@@ -11,6 +11,7 @@ import pytest
 
 from grampus.errors import Refused
 from grampus.sdk.client import Client
+from tests.promises.publishing_again import check_versions
 from tests.support.processes.node import Ground, until
 
 PASSWORD = "a pod of seven orcas"
@@ -83,7 +84,7 @@ def fill_team(client: Client, ground: Ground) -> None:
     assert done.returncode == 0, done.stderr
 
 
-def check_team(client: Client, ground: Ground, *, has_logs: bool = True) -> None:
+def check_team(client: Client, ground: Ground, *, has_logs: bool, is_converted: bool) -> None:
     check_credentials(client)
     project = write_project(ground)
     assert client.version_origin("lab_train", 1).source == "lab"
@@ -91,7 +92,7 @@ def check_team(client: Client, ground: Ground, *, has_logs: bool = True) -> None
     with pytest.raises(Refused, match=r"These are new:\n  notes\.txt\n"):
         client.deploy(project)
     private.unlink()
-    assert [each.version for each in client.deploy(project).items] == [2]
+    check_versions(client.deploy(project).items, ["lab_train"], is_converted=is_converted)
     with pytest.raises(Refused, match="belongs to the source lab"):
         client.deploy(project, source="other")
 

@@ -37,6 +37,7 @@ from tests.promises.make_folders import (
     unless_absolute_link,
 )
 from tests.promises.production import check_production, provide_index
+from tests.promises.publishing_again import check_versions
 from tests.promises.releases import NEWEST
 from tests.promises.ruled_data import check_ruled_data
 from tests.promises.safeguards import check_drafts_and_dates, check_home
@@ -96,7 +97,8 @@ def prepare(ground: Ground) -> None:
 def check_all(release: str, client: Client, ground: Ground, *, is_restored: bool = False) -> None:
     # Without NTP, a node doubts a clock that is over a day ahead of its folder.
     client.trust_clock()
-    check_what_was_there(client, ground, has_logs=not is_restored)
+    is_converted = release in BEFORE_08
+    check_what_was_there(client, ground, has_logs=not is_restored, is_converted=is_converted)
     if release not in WITHOUT_SERVICES:
         check_services(client)
     if release not in WITHOUT_VAULT:
@@ -106,9 +108,9 @@ def check_all(release: str, client: Client, ground: Ground, *, is_restored: bool
     if release not in WITHOUT_ALERTS:
         check_alerts(client)
     if release not in WITHOUT_TEAM:
-        check_team(client, ground, has_logs=not is_restored)
+        check_team(client, ground, has_logs=not is_restored, is_converted=is_converted)
     if release not in WITHOUT_ANALYTICS:
-        check_analytics(client, ground, is_restored=is_restored)
+        check_analytics(client, ground, is_restored=is_restored, is_converted=is_converted)
     if release not in WITHOUT_PRODUCTION:
         check_production(client)
     if release not in WITHOUT_LASTING_DATA:
@@ -119,10 +121,12 @@ def check_all(release: str, client: Client, ground: Ground, *, is_restored: bool
     if release not in WITHOUT_GROWING_DATA:
         check_growing_data(client, ground)
     if release not in WITHOUT_RULED_DATA:
-        check_ruled_data(client, ground, is_converted=release in BEFORE_08)
+        check_ruled_data(client, ground, is_converted=is_converted)
 
 
-def check_what_was_there(client: Client, ground: Ground, has_logs: bool) -> None:
+def check_what_was_there(
+    client: Client, ground: Ground, has_logs: bool, is_converted: bool
+) -> None:
     runs = {run.id: run for run in client.runs()}
     by_workflow = {
         name: [run for run in runs.values() if run.workflow == name]
@@ -152,10 +156,11 @@ def check_what_was_there(client: Client, ground: Ground, has_logs: bool) -> None
     client.retry(broken.id)
     assert client.wait(broken.id, 60).state == "FAILED"
     assert client.wait(client.submit("letters").id, 60).state == "SUCCEEDED"
-    # The same files can be published again, which gives them today's rules.
     applied = client.apply(ground.write("letters.py", PYTHON))
     applied += client.apply(ground.write("flows.yaml", YAML))
-    assert {(each.name, each.version) for each in applied} == {(name, 2) for name in by_workflow}
+    check_versions(applied, by_workflow, is_converted=is_converted)
+    # Its file lacks the `overlap: skip` that the conversion has spelled out.
+    assert [x.version for x in applied if x.name == "yearly"] == [2 if is_converted else 1]
 
 
 def check_services(client: Client) -> None:
