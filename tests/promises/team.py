@@ -88,10 +88,11 @@ def check_team(client: Client, ground: Ground, *, has_logs: bool, is_converted: 
     check_credentials(client)
     project = write_project(ground)
     assert client.version_origin("lab_train", 1).source == "lab"
-    (private := project / "notes.txt").write_text("")
-    with pytest.raises(Refused, match=r"These are new:\n  notes\.txt\n"):
-        client.deploy(project)
-    private.unlink()
+    if is_converted:  # Before 0.8, this project has sent only the files that it named.
+        (private := project / "notes.txt").write_text("")
+        with pytest.raises(Refused, match=r"These are new:\n  notes\.txt\n"):
+            client.deploy(project)
+        private.unlink()
     check_versions(client.deploy(project).items, ["lab_train"], is_converted=is_converted)
     with pytest.raises(Refused, match="belongs to the source lab"):
         client.deploy(project, source="other")
