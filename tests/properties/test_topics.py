@@ -13,6 +13,7 @@ from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Schedule, Shell, Task, Workflow
 from grampus.ids import run_id_of_key
 from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.apply.rows.event_rows import EVENT_OVERHEAD
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
     BeginLeadership,
@@ -21,7 +22,7 @@ from grampus.ledger.runs.commands import (
     pack_definition,
 )
 from grampus.ledger.topics.commands import FireEvent, PublishEvent
-from grampus.ledger.topics.publishing import EVENT_OVERHEAD, KEY_LIFE_MS
+from grampus.ledger.topics.publishing import KEY_LIFE_MS
 from grampus.ledger.topics.queries import next_events
 from tests.support.examples import examples
 from tests.support.worlds.runs_book import Book

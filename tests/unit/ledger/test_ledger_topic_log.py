@@ -7,12 +7,12 @@ import pytest
 from grampus.errors import Compacted
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.ledger import Ledger
+from grampus.ledger.runs.apply.rows.event_rows import EVENT_OVERHEAD
 from grampus.ledger.runs.commands import encode_command
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.topics import log
 from grampus.ledger.topics.commands import PublishEvent
-from grampus.ledger.topics.publishing import EVENT_OVERHEAD
 from grampus.ledger.topics.queries import read_kept_events
 
 

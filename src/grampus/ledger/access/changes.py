@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from grampus.ledger import meta_rows
 from grampus.ledger.access.events import AccessChanged
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
@@ -11,9 +12,7 @@ def announce(
 ) -> int:
     """Emits the event of a change that concerns the user or group `who`. Returns its revision."""
     revision = tx.emit(kind, at=at, keep=False, who=who, **more).revision
-    tx.db.execute(
-        "INSERT OR REPLACE INTO meta (key, value) VALUES ('access_revision', ?)", (revision,)
-    )
+    meta_rows.set_value(tx.db, "access_revision", revision)
     return revision
 
 

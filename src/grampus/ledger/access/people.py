@@ -10,6 +10,7 @@ from grampus.domain.access.people import (
     RESERVED_NAMES,
     TokenKind,
 )
+from grampus.ledger import meta_rows
 from grampus.ledger.access.changes import actor_name, announce
 from grampus.ledger.access.commands import AddPerson, DisablePerson, GrantRole, RevokeRole
 from grampus.ledger.access.rows import find_person, own_grants
@@ -18,7 +19,6 @@ from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
 _PUT_GRANT = "INSERT OR REPLACE INTO access (who, pattern, role) VALUES (?, ?, ?)"
-_HAS_USERS = "INSERT OR IGNORE INTO meta (key, value) VALUES ('has_users', 1)"
 
 
 def add_person(tx: RunTransaction, command: AddPerson) -> str | Refusal:
@@ -41,7 +41,7 @@ def add_person(tx: RunTransaction, command: AddPerson) -> str | Refusal:
         (name, command.at, command.can_login, command.issuer, command.subject),
     )
     tx.db.executemany(_PUT_GRANT, [(name, g.pattern, g.role.value) for g in command.grants])
-    tx.db.execute(_HAS_USERS)
+    meta_rows.set_default(tx.db, "has_users", 1)
     raise_stamp(tx, command.at, name)
     return "added"
 
@@ -49,7 +49,7 @@ def add_person(tx: RunTransaction, command: AddPerson) -> str | Refusal:
 def hide_data_by_default(tx: RunTransaction) -> None:
     """Turns on `hide_data`, with the first user or group. Nodes that had users before the setting
     existed don't get this mark, because their tasks may rely on the node's token."""
-    tx.db.execute("INSERT INTO meta (key, value) VALUES ('hides_data', 1)")
+    meta_rows.set_value(tx.db, "hides_data", 1)
 
 
 def disable_person(tx: RunTransaction, command: DisablePerson) -> int | Refusal:
@@ -81,7 +81,7 @@ def grant_role(tx: RunTransaction, command: GrantRole) -> str | Refusal:
         return _too_many_grants(who)
     if before is not grant.role:
         tx.db.execute(_PUT_GRANT, (who, grant.pattern, grant.role.value))
-        tx.db.execute(_HAS_USERS)
+        meta_rows.set_default(tx.db, "has_users", 1)
         raise_stamp(tx, command.at, who)
     return "" if before is None else before.value
 

@@ -6,6 +6,7 @@ import msgspec
 
 from grampus.domain.flow.elements import task_index
 from grampus.ledger.airflow.commands import DeclareEnding
+from grampus.ledger.runs.apply.rows import airflow_rows
 from grampus.ledger.runs.apply.rows.run_rows import read_run, table_of
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
@@ -38,21 +39,18 @@ def declare_ending(tx: RunTransaction, command: DeclareEnding) -> str | Refusal:
         " WHERE run = ? AND idx = ? AND round = ? AND failures = ?",
         (attempt, *key, *this_try),
     )
-    db.execute(
-        "INSERT OR REPLACE INTO airflow_ending (run, idx, attempt, state, reason, lengths, due,"
-        " round, failures, looks, saved) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+    airflow_rows.put_ending(
+        db,
         (
             *key, attempt, ending.state, ending.reason, msgspec.json.encode(ending.lengths),
             ending.due, *this_try, looks or 1, ending.saved,
         ),
     )  # fmt: skip
-    db.executemany(
-        "INSERT OR REPLACE INTO airflow_skip (run, idx, branch, attempt) VALUES (?, ?, ?, ?)",
-        [(row.id, graph.index[name], index, attempt) for name in ending.skips],
+    airflow_rows.put_skips(
+        db, [(row.id, graph.index[name], index, attempt) for name in ending.skips]
     )
     reader = graph.label(task_index(index))
-    db.executemany(
-        "INSERT OR IGNORE INTO airflow_input VALUES (?, ?, ?, ?, ?)",
-        [(row.id, reader, each.workflow, each.tick, each.task) for each in ending.inputs],
+    airflow_rows.add_inputs(
+        db, [(row.id, reader, each.workflow, each.tick, each.task) for each in ending.inputs]
     )
     return "declared"

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from grampus.domain.airflow.last_run import LastRun
+from grampus.ledger.airflow import dag_run_rows
 from grampus.ledger.airflow.commands import StartDagRun, TakeOverSchedule
+from grampus.ledger.runs.apply.rows import schedule_rows
 from grampus.ledger.runs.apply.runs import find_repeated
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.dag_schedules import store_last_run
@@ -40,9 +42,8 @@ def start_dag_run(tx: RunTransaction, command: StartDagRun) -> object:
         return Refusal("conflict", f"{text}. {advice}")
     answer = tx.apply(command.command)
     if answer == "created":
-        tx.db.execute(
-            "INSERT INTO airflow_run VALUES (?, ?, ?, ?, ?, ?)",
-            (submit.run, submit.workflow, name.run_id, name.logical_date, name.tick, run),
+        dag_run_rows.add_dag_run(
+            tx.db, submit.run, submit.workflow, name.run_id, name.logical_date, name.tick, run
         )
     return answer
 
@@ -67,11 +68,7 @@ def take_over_schedule(tx: RunTransaction, command: TakeOverSchedule) -> str | R
             return Refusal("conflict", f"{text}. To fill a gap, use `grampus backfill start`")
         forget_skipped_after(tx, name, last)
         store_last_run(tx, name, LastRun(last, command.params))
-    tx.db.execute(
-        "UPDATE schedule SET paused = 0, paused_by = '', next_tick = ?, since = NULL"
-        " WHERE workflow = ?",
-        (command.next_tick, name),
-    )
+    schedule_rows.resume_at(tx.db, command.next_tick, name)
     tx.emit(
         SchedulePlanned, at=command.at, keep=False, workflow=name, version=command.version,
         next_tick=command.next_tick, paused=False,

@@ -8,6 +8,7 @@ from grampus.domain.airflow.requests import HandOver
 from grampus.domain.airflow.waiting import frees_slots, lasting_waiters
 from grampus.ledger.airflow.commands import HandOverTry
 from grampus.ledger.runs.airflow_waits import read_wait
+from grampus.ledger.runs.apply.rows import airflow_rows
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
@@ -27,10 +28,8 @@ def hand_over_try(tx: RunTransaction, command: HandOverTry) -> str | Refusal:
     if not frees_slots(graph.task(index)):
         return Refusal("conflict", f"{command.task} has to wait in its slot")
     hand_over = msgspec.json.encode(command.hand_over)
-    tx.db.execute(
-        "INSERT INTO airflow_wait VALUES (?1, ?2, '', '', ?3, 0, ?4, ?5, ?6) ON CONFLICT DO UPDATE"
-        " SET attempt = ?3, crashes = 0, hand_over = ?4, key = ?5, sealed = ?6",
-        (row.id, index, command.attempt, hand_over, command.key, command.sealed),
+    airflow_rows.put_hand_over(
+        tx.db, row.id, index, command.attempt, hand_over, command.key, command.sealed
     )
     return "recorded"
 

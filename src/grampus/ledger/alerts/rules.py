@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from grampus.ledger import meta_rows
 from grampus.ledger.alerts.commands import (
     AddAlertRule,
     AddLabeledAlertRule,
@@ -39,10 +40,8 @@ def _add(tx: RunTransaction, command: AddAlertRule, tags: str, owners: str) -> i
         text = f"there are {MAX_RULES} rules, which is the limit: remove some"
         return Refusal("too-many", text)
     # Ids are never used again, so a repeated request to remove a rule cannot remove another one.
-    tx.db.execute("INSERT OR IGNORE INTO meta (key, value) VALUES ('alert_rule', 0)")
-    rule: int = tx.db.value(
-        "UPDATE meta SET value = value + 1 WHERE key = 'alert_rule' RETURNING value"
-    )
+    meta_rows.set_default(tx.db, "alert_rule", 0)
+    rule: int = meta_rows.add_to(tx.db, "alert_rule", 1)
     tx.db.execute(
         "INSERT INTO alert_rule (id, events, scope, channel, author, created)"
         " VALUES (?, ?, ?, ?, ?, ?)",

@@ -34,6 +34,7 @@ from grampus.ledger.alerts.service_alerts import (
 from grampus.ledger.alerts.start_alerts import report_start
 from grampus.ledger.alerts.subjects import BACKFILL, find_subject
 from grampus.ledger.runs.apply.leases import NO_LEADER
+from grampus.ledger.runs.apply.rows import attempt_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.warden_losses import FREE_LOSS
 from grampus.ledger.runs.apply.workflows.trials import is_trial
@@ -147,10 +148,7 @@ def _is_first(tx: RunTransaction, event: AttemptFinished | TaskReady, kind: Aler
         is_free = getattr(event, "error", "").endswith((NO_LEADER, FREE_LOSS))
         return bool(count == 1 or (not count and is_free))
     told = "told_lost" if kind == "lost" else "told_retry"
-    changed = tx.db.one(
-        f"UPDATE map SET {told} = 1 WHERE run = ? AND idx = ? AND {told} = 0 RETURNING 1",
-        (event.run, task_index(event.index)),
-    )
+    changed = attempt_rows.mark_told(tx.db, told, event.run, task_index(event.index))
     return changed is not None
 
 

@@ -15,6 +15,7 @@ from grampus.ledger.approvals.commands import AnswerTask
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.flow import BY_RULE, Flow
 from grampus.ledger.runs.apply.progress import finish_run_if_done
+from grampus.ledger.runs.apply.rows import result_rows
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import TaskWork
@@ -43,10 +44,8 @@ def answer_task(tx: RunTransaction, command: AnswerTask) -> TaskState | Refusal:
     index, state, mark = graph.index[name], TaskState.FAILED, ""
     if command.output is not None:
         state = TaskState.SUCCEEDED
-        tx.db.execute(
-            "INSERT OR REPLACE INTO output (run, task, encoding, data, blob, size)"
-            " VALUES (?, ?, 'json', ?, NULL, ?)",
-            (row.id, index, command.output, len(command.output)),
+        result_rows.put_output(
+            tx.db, row.id, index, "json", command.output, None, len(command.output)
         )
     elif graph.tasks[index].optional:
         state, mark = TaskState.SKIPPED, BY_RULE

@@ -16,6 +16,7 @@ from grampus.domain.airflow.assets import (
 from grampus.domain.airflow.dates import NO_DATE, TIMETABLE, to_datetime
 from grampus.domain.workflow import Asset, Workflow
 from grampus.ids import run_id_of_key
+from grampus.ledger.airflow import dag_run_rows
 from grampus.ledger.assets.rows import (
     WAITING,
     decode_event,
@@ -106,7 +107,7 @@ def start_if_due(tx: RunTransaction, at: int, name: str) -> None:
     create_run(tx, submit, graph, check_queue(tx, name).reason, event=cause)
     tx.actor = actor
     date = tick if workflow.airflow_rules == 2 else None
-    db.execute("INSERT INTO airflow_run VALUES (?, ?, ?, ?, NULL, '')", (run, name, run_id, date))
+    dag_run_rows.add_dag_run(db, run, name, run_id, date, None, "")
     sql = "UPDATE asset_delivery SET run = ?, run_id = ? WHERE workflow = ? AND run_id = ''"
     db.execute(sql, (run, run_id, name))
     sql = "SELECT loss FROM asset_use WHERE workflow = ? AND loss != ''"

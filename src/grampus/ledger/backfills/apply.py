@@ -9,6 +9,7 @@ from __future__ import annotations
 from grampus.domain.reruns.plan import with_backfill_options
 from grampus.domain.run import RunState
 from grampus.domain.scalars.stored_reason import storable_reason
+from grampus.ledger.access import author_rows
 from grampus.ledger.backfills.commands import (
     FireBackfill,
     StartBackfill,
@@ -45,6 +46,7 @@ from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.control import retry_run
 from grampus.ledger.runs.apply.held_versions import why_held
 from grampus.ledger.runs.apply.reruns.starting import prepare_rerun
+from grampus.ledger.runs.apply.rows import run_rows
 from grampus.ledger.runs.apply.runs import Part, cancel_run, create_run, find_free_id
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.trials import is_trial
@@ -216,11 +218,8 @@ def _retry(tx: RunTransaction, command: SteerBackfill, row: BackfillRow) -> str 
     )
     if tx.actor is not None and (tx.actor.user or tx.actor.run):
         # The leader retries the runs later, but approvals need to know who has asked for it.
-        tx.db.execute(
-            "INSERT OR IGNORE INTO run_author (run, who, user, sender) SELECT r.id, ?, ?, ?"
-            " FROM backfill_tick t CROSS JOIN run r ON r.id = t.run"
-            " WHERE t.backfill = ? AND t.state IN (?, ?)",
-            (tx.actor.who, tx.actor.user, tx.actor.run, row.id, FAILED, CANCELLED),
+        author_rows.add_retry_authors(
+            tx.db, tx.actor.who, tx.actor.user, tx.actor.run, row.id, FAILED, CANCELLED
         )
     announce(tx, command.at, row, RUNNING)
     return RUNNING
@@ -375,15 +374,7 @@ def _create(
         tx, submit, graph, "", planned=True, schedule=row.schedule, backfill=row.id, part=part
     )
     if part is not None:
-        tx.db.execute(
-            "INSERT INTO run_window (run, tz, start, schedule)"
-            " SELECT ?, tz, start, schedule FROM run_window WHERE run = ?",
-            (run, part.source),
-        )
+        run_rows.copy_window(tx.db, run, part.source)
     if replaced:
-        tx.db.execute(
-            "INSERT INTO run_author (run, who, user, sender)"
-            " SELECT ?, who, user, sender FROM run_author WHERE run = ?",
-            (run, replaced),
-        )
+        author_rows.copy_authors(tx.db, run, replaced)
     return "run"

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 import msgspec
 
 from grampus.domain.schedules.outdated import Date
 from grampus.ledger.backfills.repair_commands import Scope
-from grampus.ledger.backfills.rows import CANCELLED, FAILED, OPEN, count_change
-from grampus.storage.sqlite import Database
+from grampus.ledger.backfills.rows import CANCELLED, FAILED, OPEN, REPAIR, RUNNING, count_change
+from grampus.storage.sqlite import Database, Value
 
 #: Sets the number of all dates: those that have an outcome or a run, and `?2` more.
 _COUNT = "UPDATE backfill SET ticks = open + succeeded + failed + cancelled + ?2 WHERE id = ?1"
@@ -82,3 +83,33 @@ def forget_failures(db: Database, id: str) -> None:
     db.execute(sql, (id, FAILED, CANCELLED))
     db.execute("UPDATE backfill SET failed = 0, cancelled = 0, failures = 0 WHERE id = ?", (id,))
     db.execute("UPDATE repair SET is_open = 1 WHERE id = ?", (id,))
+
+
+def set_cause(db: Database, cause: str, id: str) -> None:
+    db.execute("UPDATE backfill SET cause = ? WHERE id = ?", (cause, id))
+
+
+def add_backfill(db: Database, row: Sequence[Value]) -> None:
+    db.execute(
+        "INSERT INTO backfill (id, seq, schedule, workflow, version, params, selected, first,"
+        " last, ticks, max_parallel, max_failed, state, author, created, dependents, cause)"
+        f" VALUES (?, ?, ?, ?, ?, CAST('{{}}' AS BLOB), '{REPAIR}', ?, ?, ?, ?, ?, '{RUNNING}', ?,"
+        " ?, ?, ?)",
+        row,
+    )
+
+
+def add_failed(db: Database, count: int, id: str) -> None:
+    db.execute("UPDATE backfill SET failed = failed + ? WHERE id = ?", (count, id))
+
+
+def add_repair(db: Database, id: str, scope: bytes, until: int) -> None:
+    db.execute("INSERT INTO repair VALUES (?, ?, 1, ?)", (id, scope, until))
+
+
+def extend_repair(db: Database, until: int, id: str) -> None:
+    db.execute("UPDATE repair SET until = max(until, ?) WHERE id = ?", (until, id))
+
+
+def close_repair(db: Database, id: str) -> None:
+    db.execute("UPDATE repair SET is_open = 0 WHERE id = ?", (id,))

@@ -10,6 +10,7 @@ from grampus.ledger.access.rows import has_users
 from grampus.ledger.bookings.commands import Preempt, ReportAttempt2
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.booked.gangs import LiveMember, live_members, stop_attempts
+from grampus.ledger.runs.apply.rows import result_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, ReportAttempt
 
@@ -60,11 +61,7 @@ def report(tx: RunTransaction, command: ReportAttempt2) -> str:
     if not is_split:
         _store_outcome(tx, command, cause)
     elif cause:
-        tx.db.execute(
-            "UPDATE outcome SET cause = ? WHERE cause = '' AND (run, task, attempt) ="
-            " (SELECT run, task, attempt FROM attempt WHERE session = ? AND n = ?)",
-            (cause, command.session, command.n),
-        )
+        result_rows.set_first_cause(tx.db, cause, command.session, command.n)
     return answer
 
 
@@ -78,12 +75,8 @@ def _store_outcome(tx: RunTransaction, command: ReportAttempt2, cause: str) -> N
     if command.state not in FINAL_ATTEMPT:
         return
     parts = command.usage, command.summary, command.files
-    tx.db.execute(
-        "INSERT INTO outcome (run, task, attempt, cause, usage, summary, files, hash)"
-        " SELECT run, task, attempt, ?, ?, ?, ?, ? FROM attempt WHERE session = ? AND n = ?"
-        " ON CONFLICT DO UPDATE SET usage = excluded.usage, summary = excluded.summary,"
-        " files = excluded.files, hash = excluded.hash"
-        " WHERE coalesce(usage, summary, files) IS NULL",
+    result_rows.put_outcome(
+        tx.db,
         (
             cause,
             *(None if part is None else msgspec.msgpack.encode(part) for part in parts),

@@ -13,7 +13,8 @@ from grampus.ledger.bookings.commands import Placed, StartBooked
 from grampus.ledger.runs.apply.attempts import Room, check_run, check_worker, start_attempt
 from grampus.ledger.runs.apply.datasets.attempts import check_starts
 from grampus.ledger.runs.apply.pool_places import take_places
-from grampus.ledger.runs.apply.rows.booking_rows import read_restart
+from grampus.ledger.runs.apply.rows import session_rows
+from grampus.ledger.runs.apply.rows.booking_rows import add_booking, put_restart, read_restart
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, table_of
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, StartAttempts
@@ -99,22 +100,16 @@ def _start(
         booking = Booking(memory, member.gpus, share, priority, restart.since)
         index = member_index(command.index, rank)
         start_attempt(tx, start, graph, index, command.attempt, room, booking)
-        tx.db.execute(
-            "UPDATE session SET next_n = next_n + 1, busy = busy + ? WHERE id = ?",
-            (room.needed, member.session),
-        )
-        tx.db.execute(
-            "INSERT INTO booking (session, n, memory, gpus, share, priority, since)"
-            " VALUES (?, ?, ?, ?, ?, ?, ?)",
+        session_rows.count_start(tx.db, room.needed, member.session)
+        add_booking(
+            tx.db,
             (member.session, room.n, memory, _json(member.gpus), share, priority, restart.since),
         )
     has_ports = task.nodes > 1 or (bool(share) and task.endpoint is None)
     # The token keeps a new beginning, and a later run with the same id, from old checkpoints.
     path = f"{command.run}/{graph.label(command.index)}-{first_token}" if task.checkpoints else ""
-    tx.db.execute(
-        "INSERT INTO restart (run, idx, since, memory, folder, checkpoints, members)"
-        " VALUES (?, ?, ?, 0, ?, ?, ?) ON CONFLICT DO UPDATE SET members = excluded.members",
-        (*key, restart.since, restart.folder, path, _json(addresses if has_ports else [])),
+    put_restart(
+        tx.db, (*key, restart.since, restart.folder, path, _json(addresses if has_ports else []))
     )
 
 

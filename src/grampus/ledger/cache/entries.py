@@ -7,8 +7,10 @@ import msgspec
 from grampus.domain.cache.entries import MAX_ENTRIES, VARIES, CachedResult, CacheUse
 from grampus.domain.cache.keys import key_of
 from grampus.ledger.cache.queries import why_fresh
+from grampus.ledger.runs.apply.rows import attempt_rows
 from grampus.ledger.runs.apply.rows.blob_rows import add_blob_refs
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.storage.sqlite import Database
 
 _SAME_KEY = "workflow = ?1 AND key = ?2 AND trial = ?3"
 _INSERT = "INSERT OR REPLACE INTO cache_entry VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
@@ -18,10 +20,8 @@ def record_cache_use(
     tx: RunTransaction, session: int, n: int, use: CacheUse, result: CachedResult | None
 ) -> None:
     """Call it just before a live attempt ends. `result` is set if it has computed one to keep."""
-    run, index, started, token = tx.db.one(
-        "UPDATE attempt SET cache = ?, cached_from = ? WHERE session = ? AND n = ?"
-        " RETURNING run, task, started, token",
-        (use.reason, use.source, session, n),
+    run, index, started, token = attempt_rows.set_cache_use(
+        tx.db, use.reason, use.source, session, n
     )
     workflow, version, trial = tx.db.one(
         "SELECT r.workflow, r.version, v.trial != 0 FROM run r JOIN workflow_version v"
@@ -78,3 +78,10 @@ def _varies(
         if result is not None and other_record == record and other_label != label:
             return msgspec.msgpack.decode(encoded, type=CachedResult).output != result.output
     return False
+
+
+def delete_entries_of_task(db: Database, run: str, task: str) -> None:
+    db.execute(
+        "DELETE FROM cache_entry WHERE run = ?1 AND (label = ?2 OR label GLOB ?2 || '.*')",
+        (run, task),
+    )

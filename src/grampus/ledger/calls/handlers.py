@@ -24,8 +24,9 @@ from grampus.ledger.calls.places import decide_parking
 from grampus.ledger.calls.queries import is_live_driver
 from grampus.ledger.runs.apply.calls.open_maps import HistoryRow, OpenMaps, mark_cut, read_history
 from grampus.ledger.runs.apply.reruns.offers import Offers
+from grampus.ledger.runs.apply.rows import driver_rows
 from grampus.ledger.runs.apply.rows.blob_rows import add_blob_refs
-from grampus.ledger.runs.apply.rows.run_rows import RunRow, read_run
+from grampus.ledger.runs.apply.rows.run_rows import RunRow, read_run, set_expiry
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.runs import end_cleanup
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -76,7 +77,7 @@ def add_calls(tx: RunTransaction, command: AddCalls) -> tuple[int, int | None] |
         if history.cancelled is not None and each.call.made_after <= history.cancelled:
             # The function didn't know of the cancellation yet, so this is no cleanup.
             maps.cancel_call(number, "the run was cancelled")
-    tx.db.execute("UPDATE call_history SET calls = calls + ? WHERE run = ?", (len(new), run))
+    driver_rows.count_calls(tx.db, len(new), run)
     for number in changes.cancels:
         maps.cancel_call(number, "cancelled by the workflow function")
     maps.end_due_timers()
@@ -90,18 +91,15 @@ def _insert(
     tx: RunTransaction, command: AddCalls, number: int, element: int | None, new: NewCall
 ) -> None:
     due = command.at + new.delay if element is None else None
-    tx.db.execute(
-        "INSERT INTO call (run, number, idx, due, cancelled, made, task, digest, made_after, line,"
-        " preview, inputs, encoding, blob, size, data)"
-        " VALUES (?, ?, ?, ?, 0, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+    driver_rows.add_call(
+        tx.db,
         (
             command.run, number, element, due, command.at, *msgspec.structs.astuple(new.call),
             msgspec.json.encode(new.inputs), new.encoding, new.blob, new.size, new.data,
         ),
     )  # fmt: skip
     if new.later_uses:
-        sql = "UPDATE call SET later_uses = ? WHERE run = ? AND number = ?"
-        tx.db.execute(sql, (new.later_uses, command.run, number))
+        driver_rows.set_later_uses(tx.db, new.later_uses, command.run, number)
     if new.item and element is not None:
         sql = "INSERT OR REPLACE INTO call_item VALUES (?, ?, ?)"
         tx.db.execute(sql, (command.run, element, new.item))
@@ -170,7 +168,7 @@ def _postpone_limit(tx: RunTransaction, command: ExpireRun) -> bool:
     )
     if expires is None or expires <= command.at:
         return False
-    tx.db.execute("UPDATE run SET expires = ? WHERE id = ?", (expires, command.run))
+    set_expiry(tx.db, expires, command.run)
     tx.emit(CallsChanged, at=command.at, keep=False, run=command.run, expires=expires)
     return True
 
@@ -221,10 +219,8 @@ def park_driver(tx: RunTransaction, command: ParkDriver) -> bool:
     state = decide_parking(tx.db, command)
     if state is None:
         return False
-    tx.db.execute(
-        "INSERT INTO parked_driver (run, token, received, keeps, state) VALUES (?1, ?2, ?3, ?4, ?5)"
-        " ON CONFLICT DO UPDATE SET token = ?2, received = ?3, keeps = ?4, state = ?5",
-        (command.run, command.token, command.received, command.keeps, state),
+    driver_rows.put_parked(
+        tx.db, (command.run, command.token, command.received, command.keeps, state)
     )
     if state == Parked.KEPT:
         tx.emit(DriverKept, at=command.at, keep=False, run=command.run)

@@ -7,6 +7,7 @@ from grampus.ledger.datasets.commands import ExpireEarly, SweepPartitions
 from grampus.ledger.datasets.expiry import read_expired
 from grampus.ledger.datasets.history import read_undo_points
 from grampus.ledger.datasets.partition_sweep import sweep_partitions
+from grampus.ledger.runs.apply.datasets import use_rows
 from grampus.ledger.runs.apply.datasets.publishing import drop_failed_drafts
 from grampus.ledger.runs.apply.datasets.versions import delete_versions
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -79,5 +80,5 @@ def expire_early(tx: RunTransaction, command: ExpireEarly) -> None:
     if spare or _has_failed_draft(db, name):
         delete_versions(tx, at, name, "", spare)
         drop_failed_drafts(tx, at, name)
-        db.execute("INSERT OR IGNORE INTO dataset_shortage VALUES (?)", (name,))
+        use_rows.add_shortage(db, name)
     sweep_partitions(tx, SweepPartitions(command.at))

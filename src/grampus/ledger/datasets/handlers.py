@@ -24,6 +24,7 @@ from grampus.ledger.datasets.commands import (
 from grampus.ledger.datasets.expiry import read_expired
 from grampus.ledger.datasets.partition_sweep import sweep_partitions
 from grampus.ledger.previous_release.earlier_versions import only_warns
+from grampus.ledger.runs.apply.datasets import use_rows
 from grampus.ledger.runs.apply.datasets.partition_commits import go_back
 from grampus.ledger.runs.apply.datasets.publishing import drop_failed_drafts
 from grampus.ledger.runs.apply.datasets.undoing import update_undone
@@ -74,10 +75,8 @@ def offer_change(tx: RunTransaction, command: OfferChange) -> None:
         "SELECT run, task FROM attempt WHERE session = ? AND n = ? AND state != 'SUCCEEDED'", key
     )
     if attempt is not None:
-        tx.db.execute(
-            "UPDATE dataset_use SET change = ? WHERE run = ? AND idx = ? AND name = ?"
-            " AND session = ? AND n = ?",
-            (msgspec.msgpack.encode(command.change), *attempt, command.change.dataset, *key),
+        use_rows.set_change(
+            tx.db, (msgspec.msgpack.encode(command.change), *attempt, command.change.dataset, *key)
         )
 
 
@@ -154,7 +153,7 @@ def put_version(
         if isinstance(command, RestoreDataset):
             outdate_users_of_reloads(tx, name, update_undone(tx, name))
         else:  # The response to the upload has the warning.
-            db.execute("DELETE FROM dataset_shortage WHERE name = ?", (name,))
+            use_rows.end_shortage(db, name)
     warn_holders(tx, name, command.sender, "a put changed", parts)
     if run := acting_run(tx)[0]:
         _record_put(tx, command.at, run, base, version)
@@ -170,16 +169,8 @@ def put_version(
 
 def _record_put(tx: RunTransaction, at: int, run: str, base: VersionKey, version: int) -> None:
     key = run, PUT_THROUGH_API
-    tx.db.execute(
-        "INSERT OR REPLACE INTO dataset_use"
-        " SELECT id, ?2, ?3, ?4, ?5, round, ?6, 1, 0, 0, ?7, NULL FROM run WHERE id = ?1",
-        (*key, *base, at, version),
-    )
-    tx.db.execute(
-        "DELETE FROM dataset_use WHERE run = ?1 AND idx = ?2 AND at < (SELECT at FROM dataset_use"
-        " WHERE run = ?1 AND idx = ?2 ORDER BY at DESC LIMIT 1 OFFSET ?3)",
-        (*key, MAX_PUTS - 1),
-    )
+    use_rows.add_put(tx.db, (*key, *base, at, version))
+    use_rows.trim_puts(tx.db, *key, MAX_PUTS - 1)
 
 
 def trial_of_sender(tx: RunTransaction, sender: str) -> str:
@@ -264,12 +255,7 @@ def delete_dataset(tx: RunTransaction, command: DeleteDataset) -> int | Refusal:
 def record_read(tx: RunTransaction, command: RecordDatasetRead) -> None:
     key = VersionKey(command.name, command.trial, command.version)
     if has_version(tx.db, key):
-        tx.db.execute(
-            "INSERT OR IGNORE INTO dataset_use SELECT id, ?2, ?3, ?4, ?5, round, ?6, 0, 0, 0,"
-            " NULL, NULL FROM run WHERE id = ?1"
-            " AND (SELECT count(*) FROM dataset_use WHERE run = ?1 AND idx = ?2) < ?7",
-            (command.run, THROUGH_API, *key, command.at, MAX_READS),
-        )
+        use_rows.add_read(tx.db, (command.run, THROUGH_API, *key, command.at, MAX_READS))
 
 
 def expire_versions(tx: RunTransaction, command: ExpireVersions) -> None:

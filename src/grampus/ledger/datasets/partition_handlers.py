@@ -23,6 +23,7 @@ from grampus.ledger.datasets.handlers import (
     refuse_new_dataset,
     trial_of_sender,
 )
+from grampus.ledger.runs.apply.datasets import sweep_rows
 from grampus.ledger.runs.apply.datasets.partition_commits import (
     Commit,
     add_partitions,
@@ -49,17 +50,9 @@ from grampus.ledger.runs.story import listed
 
 #: How many changes the unfinished uploads to one dataset can have together.
 MAX_STAGED = 200_000
-_OPEN_STAGE = """
-INSERT INTO partition_stage (name, key, at) VALUES (?, ?, ?)
-ON CONFLICT DO UPDATE SET at = excluded.at RETURNING id
-"""
 _COUNT_STAGED = """
 SELECT count(*) FROM partition_stage CROSS JOIN partition_staged ON stage = id
 WHERE name = ? AND key IS NOT NULL
-"""
-_STAGED_BEFORE = """
-INSERT OR IGNORE INTO partition_unused SELECT content FROM partition_staged
-WHERE stage = ? AND part = ? AND content > 0
 """
 
 
@@ -68,7 +61,7 @@ def stage_partitions(tx: RunTransaction, command: StagePartitions) -> Refusal | 
     if tx.actor is not None and db.value(_COUNT_STAGED, (name,)) >= MAX_STAGED:
         text = f"too many uploads to dataset {name} are unfinished. Try again in an hour"
         return Refusal("too-many", text)
-    stage = db.value(_OPEN_STAGE, (name, command.stage, command.at))
+    stage = sweep_rows.open_stage(db, name, command.stage, command.at)
     for change in command.changes:
         content = ABSENT
         if (new := change.partition) is not None:
@@ -81,7 +74,7 @@ def stage_partitions(tx: RunTransaction, command: StagePartitions) -> Refusal | 
                 "INSERT OR IGNORE INTO partition_blob SELECT ?, value FROM json_each(?)",
                 (content, as_json([new.hash, *unpack_hashes(change.blobs)])),
             )
-        db.execute(_STAGED_BEFORE, (stage, change.name))
+        sweep_rows.release_staged(db, stage, change.name)
         sql = "INSERT OR REPLACE INTO partition_staged VALUES (?, ?, ?)"
         db.execute(sql, (stage, change.name, content))
     return None
@@ -89,9 +82,8 @@ def stage_partitions(tx: RunTransaction, command: StagePartitions) -> Refusal | 
 
 def offer_partitions(tx: RunTransaction, command: OfferPartitions) -> None:
     attempt = command.session, command.n
-    stage = tx.db.value(_OPEN_STAGE, (command.name, attempt_stage(*attempt), command.at))
-    sql = "UPDATE partition_stage SET depth = ?, count = ? WHERE id = ?"
-    tx.db.execute(sql, (command.depth, command.count, stage))
+    stage = sweep_rows.open_stage(tx.db, command.name, attempt_stage(*attempt), command.at)
+    sweep_rows.set_size(tx.db, command.depth, command.count, stage)
     if command.count > MANY_PARTITIONS:
         tx.batch.large_tables.add(command.name)
     change = Change(command.name, None, added=command.added)

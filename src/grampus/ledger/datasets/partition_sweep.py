@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from grampus.domain.datasets.partition_states import ABSENT, EXPIRED
 from grampus.ledger.datasets.commands import SweepPartitions
+from grampus.ledger.runs.apply.datasets import sweep_rows
 from grampus.ledger.runs.apply.datasets.stack_rows import release_unused
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import VersionKey
@@ -48,13 +49,13 @@ def sweep_partitions(tx: RunTransaction, command: SweepPartitions) -> None:
         room -= _expire_states(db, VersionKey(*key), room)
         if not room:
             break
-        db.execute("DELETE FROM partition_sweep WHERE name = ? AND line = ? AND version = ?", key)
+        sweep_rows.end_sweep(db, *key)
     _release_contents(db, command.at)
 
 
 def _clear_stages(db: Database, at: int) -> bool:
     """Returns True if no closed stage is left."""
-    db.execute("UPDATE partition_stage SET key = NULL WHERE at < ?", (at - KEEP_STAGED_MS,))
+    sweep_rows.close_stages(db, at - KEEP_STAGED_MS)
     rows = db.query(
         "SELECT stage, part, content FROM partition_stage CROSS JOIN partition_staged ON stage = id"
         " WHERE key IS NULL ORDER BY id, part LIMIT ?",
@@ -63,10 +64,7 @@ def _clear_stages(db: Database, at: int) -> bool:
     sql = "DELETE FROM partition_staged WHERE stage = ? AND part = ?"
     db.executemany(sql, [(stage, part) for stage, part, _ in rows])
     release_unused(db, [content for _, _, content in rows])
-    db.execute(
-        "DELETE FROM partition_stage WHERE key IS NULL"
-        " AND NOT EXISTS (SELECT 1 FROM partition_staged WHERE stage = id)"
-    )
+    sweep_rows.delete_empty_stages(db)
     return len(rows) < MAX_ROWS
 
 
@@ -76,8 +74,7 @@ def _expire_states(db: Database, deleted: VersionKey, limit: int) -> int:
     after = db.value(_NEAREST_KEPT.format("min", ">="), deleted) or _END
     rows = db.query(_BETWEEN_KEPT, (*deleted, before, after, limit))
     for part, first, _ in rows:
-        sql = f"UPDATE dataset_partition SET content = {EXPIRED} {_OF_PARTITION} AND first = ?"
-        db.execute(sql, (deleted.name, deleted.trial, part, first))
+        sweep_rows.set_content(db, EXPIRED, deleted.name, deleted.trial, part, first)
         _shorten_history(db, deleted.name, deleted.trial, part)
     release_unused(db, [content for _, _, content in rows])
     return len(rows)
@@ -97,17 +94,16 @@ def _shorten_history(db: Database, name: str, line: str, part: str) -> None:
             needless.append((name, line, part, first))
         else:
             earliest[workflow] = date
-    db.executemany(f"DELETE FROM dataset_partition {_OF_PARTITION} AND first = ?", needless)
+    sweep_rows.delete_states(db, needless)
 
 
 def _release_contents(db: Database, at: int) -> None:
     room = MAX_BLOBS
     for key in db.query("SELECT content FROM partition_unused ORDER BY 1 LIMIT ?", (MAX_ROWS,)):
-        sql = "SELECT hash, ? FROM partition_blob WHERE content = ?"
-        db.execute(f"INSERT OR REPLACE INTO dataset_released {sql}", (at, *key))
+        sweep_rows.release_content(db, at, *key)
         room -= db.changes()
         db.execute("DELETE FROM partition_blob WHERE content = ?", key)
         db.execute("DELETE FROM partition_content WHERE id = ?", key)
-        db.execute("DELETE FROM partition_unused WHERE content = ?", key)
+        sweep_rows.delete_unused(db, *key)
         if room <= 0:
             return

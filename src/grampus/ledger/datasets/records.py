@@ -7,6 +7,7 @@ from grampus.domain.datasets.versions import unpack_hashes
 from grampus.domain.workflow import Recording
 from grampus.ledger.datasets.commands import StoreRecords
 from grampus.ledger.datasets.expiry import read_expired
+from grampus.ledger.runs.apply.datasets import use_rows
 from grampus.ledger.runs.apply.datasets.versions import Source, add_version, delete_versions
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import latest_key, read_blobs, read_content
@@ -18,11 +19,10 @@ def store_records(tx: RunTransaction, command: StoreRecords) -> bool:
     base, new = latest_key(db, name, ""), unpack_hashes(command.new_blobs)
     if base.version != command.base:
         # Otherwise they would stay for a day, which may be longer than their `keep`.
-        sql = "INSERT OR REPLACE INTO dataset_released VALUES (?, ?)"
-        db.executemany(sql, [(hash, at) for hash in new])
+        use_rows.release_blobs(db, [(hash, at) for hash in new])
         return False
     if command.has_deleted:
-        db.execute("UPDATE dataset_version SET keep = 0 WHERE name = ? AND trial = ''", (name,))
+        use_rows.stop_keeping(db, name)
     blobs = set(read_blobs(db, base)).difference(unpack_hashes(command.old_blobs)).union(new)
     source = Source(at, added=command.added, author=f"service {owner_of(name)}")
     add_version(tx, name, "", command.content, blobs, source)

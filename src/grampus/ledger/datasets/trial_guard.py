@@ -12,9 +12,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from grampus.ids import BACKFILL_PREFIX
 from grampus.ledger.following.commands import FireFollower
-from grampus.ledger.runs.apply.datasets.trial_effects import record_cause
+from grampus.ledger.runs.apply.datasets.trial_effects import forget_deleted_backfills, record_cause
 from grampus.ledger.runs.apply.datasets.trials import (
     find_writing_follower,
     find_written,
@@ -89,7 +88,4 @@ def mark_follower(tx: RunTransaction, command: FireFollower) -> None:
 
 def forget_marks(tx: RunTransaction) -> None:
     """Deletes the marks of deleted backfills."""
-    tx.db.execute(
-        f"DELETE FROM trial_effect WHERE id GLOB '{BACKFILL_PREFIX}*'"
-        " AND NOT EXISTS (SELECT 1 FROM backfill b WHERE b.id = trial_effect.id)"
-    )
+    forget_deleted_backfills(tx.db)

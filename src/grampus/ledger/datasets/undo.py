@@ -7,6 +7,7 @@ from grampus.ledger.datasets.commands import UndoWrites
 from grampus.ledger.datasets.handlers import refuse_change, trial_of_sender, warn_holders
 from grampus.ledger.datasets.undo_plan import why_impossible
 from grampus.ledger.datasets.undone_partitions import OwnPartitions, find_own_partitions
+from grampus.ledger.runs.apply.datasets import use_rows
 from grampus.ledger.runs.apply.datasets.partition_commits import Commit, add_partitions, go_back
 from grampus.ledger.runs.apply.datasets.undoing import update_undone
 from grampus.ledger.runs.apply.datasets.versions import Source
@@ -50,5 +51,4 @@ def _undo_partitions(
     depth = read_depth(db, latest_key(db, name, "")) or 0
     commit = Commit(name, "", depth, changes, goes_back=True, is_forced=True, to=before.version)
     add_partitions(tx, commit, source)
-    sql = "UPDATE dataset_write SET is_undone = 1 WHERE name = ? AND version = ?"
-    db.executemany(sql, [(name, version) for version in sorted(own.own)])
+    use_rows.mark_undone(db, [(name, version) for version in sorted(own.own)])

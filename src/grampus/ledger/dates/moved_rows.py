@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from grampus.ledger.dates.period_runs import ask_for_periods
+from grampus.ledger.runs.apply.rows import link_rows, pin_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.succeeded_ticks.apply import ask_for_task, recount
 from grampus.ledger.succeeded_ticks.tick_links import ACCEPTED, names_of
@@ -62,12 +63,7 @@ def _settle_shared_dates(tx: RunTransaction, old: str, new: str) -> None:
             f" WHERE d.name = {_renamed(f't.{name}')} AND d.tick = t.{tick})",
             names,
         )
-    db.execute(
-        "UPDATE tick_link SET stale = coalesce((SELECT max(stamp) FROM data d"
-        f" WHERE d.name = {_renamed('used')} AND d.tick BETWEEN first AND last"
-        f" AND stamp > {ACCEPTED}), stale) WHERE {_of_old('used')}",
-        names,
-    )
+    link_rows.outdate_renamed(db, old, new, ACCEPTED)
     db.execute(
         "DELETE FROM newest_date WHERE workflow = ?2"
         " AND date < (SELECT date FROM newest_date WHERE workflow = ?1)",
@@ -80,10 +76,5 @@ def hand_over_pins(tx: RunTransaction, old: str, new: str, *, is_new: bool) -> N
     db, sql = tx.db, "SELECT coalesce(max(generation), 0) FROM package_refresh WHERE workflow = ?"
     generation = db.value(sql, (old,))
     if is_new and generation > db.value(sql, (new,)):
-        db.execute("INSERT INTO package_refresh VALUES (?, ?)", (new, generation))
-    db.execute(
-        "INSERT OR IGNORE INTO package_resolution SELECT ?, ?, list, requirements, platform,"
-        " digest, model, worker, at, grp FROM package_resolution"
-        " WHERE workflow = ? AND generation = ?",
-        (new, db.value(sql, (new,)), old, generation),
-    )
+        pin_rows.add_generation(db, new, generation)
+    pin_rows.copy_resolutions(db, new, db.value(sql, (new,)), old, generation)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from grampus.domain.run import RunState
+from grampus.ledger.alerts import state_rows
 from grampus.ledger.alerts.raising import raise_alert
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import RunFinished
@@ -46,7 +47,7 @@ def record_accepted(
     newest = before.after(EndedRun(max(dates), at, seq, "", has_failed=False))
     db.execute(_PUT, (workflow, *newest))
     if before.has_failed and not newest.has_failed:
-        since = db.value("DELETE FROM failing WHERE workflow = ? RETURNING since", (workflow,))
+        since = state_rows.end_failing(db, workflow)
         if since is not None:
             duration = max(0, at - since)
             raise_alert(tx, at, "recovered", workflow=workflow, text="", duration=duration)

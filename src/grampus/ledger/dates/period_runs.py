@@ -12,6 +12,7 @@ from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.schedules.periods import QUARTER
 from grampus.ledger.runs.apply.datasets.date_versions import hand_on
+from grampus.ledger.runs.apply.rows import link_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import find_atomic
 from grampus.ledger.runs.events import RunFinished, RunRetried, RunSubmitted, TaskFinished
@@ -150,11 +151,7 @@ def _stamp(tx: RunTransaction, name: str, tick: int, revision: int) -> None:
     values = revision, name, tick
     sql = f"UPDATE period_run SET stamp = ? WHERE name = ? AND quarter = ? / {QUARTER}"
     tx.db.execute(sql, values)
-    tx.db.execute(
-        "UPDATE tick_link SET stale = ?1 WHERE used = ?2 AND last > first AND last >= ?3"
-        " AND first <= ?3",
-        values,
-    )
+    link_rows.outdate_ranges(tx.db, *values)
 
 
 def forget_oldest(tx: RunTransaction, name: str) -> None:
@@ -162,8 +159,4 @@ def forget_oldest(tx: RunTransaction, name: str) -> None:
     if (tick := db.value(f"{sql} LIMIT 1 OFFSET ?", (name, MAX_TICKS))) is not None:
         key = name, tick
         db.execute(f"DELETE FROM period_run WHERE name = ? AND quarter <= ? / {QUARTER}", key)
-        db.execute(
-            "DELETE FROM tick_version WHERE used = ? AND date <= ?"
-            " AND NOT EXISTS (SELECT 1 FROM data d WHERE d.name = used AND d.tick = date)",
-            key,
-        )
+        link_rows.delete_unused_versions(db, *key)

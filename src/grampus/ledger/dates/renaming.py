@@ -6,7 +6,8 @@ from grampus.domain.schedules.schedule_names import name_range
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dates.moved_rows import hand_over_pins, move_dates
 from grampus.ledger.dates.pruning import count_dates, pruned_by, set_note
-from grampus.ledger.runs.apply.rows.event_rows import recount
+from grampus.ledger.runs.apply.rows import schedule_rows
+from grampus.ledger.runs.apply.rows.event_rows import move_groups, move_starts, recount
 from grampus.ledger.runs.apply.rows.pause_rows import Pause, longest_pause, read_pause, set_end
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.schedules import gains_ticks
@@ -18,6 +19,7 @@ from grampus.ledger.runs.commands import (
 )
 from grampus.ledger.runs.former_names import with_workflow
 from grampus.ledger.runs.graph_cache import read_definition
+from grampus.ledger.succeeded_ticks import success_rows
 from grampus.ledger.succeeded_ticks.apply import last_deletion
 
 _SCHEDULES = """
@@ -104,7 +106,6 @@ def _continue_schedules(tx: RunTransaction, at: int, old: str, new: str) -> bool
     db, has_pause = tx.db, False
     before = {name: state for name, *state in db.query(_SCHEDULES, name_range(old))}
     pausers = [by for paused, by, _ in before.values() if paused]
-    sql = "UPDATE schedule SET paused = ?, paused_by = ?, since = min(since, ?) WHERE workflow = ?"
     for name, *_ in db.query(_SCHEDULES, name_range(new)):
         former = with_workflow(name, old)
         if gains_ticks(tx, former, tx.definition(new, live_version(tx, new)), name):
@@ -116,7 +117,7 @@ def _continue_schedules(tx: RunTransaction, at: int, old: str, new: str) -> bool
             paused, by, since = True, pausers[0], None
         else:
             continue
-        db.execute(sql, (paused, by, at if since is None else since, name))
+        schedule_rows.continue_with(db, paused, by, at if since is None else since, name)
         pause = longest_pause(tx, [former] if former in before else list(before))
         set_end(tx, at, "schedule", name, pause)
         has_pause |= bool(paused)
@@ -125,18 +126,13 @@ def _continue_schedules(tx: RunTransaction, at: int, old: str, new: str) -> bool
 
 def _take_unprocessed(tx: RunTransaction, former: str, schedule: str) -> None:
     db = tx.db
-    db.execute("UPDATE schedule SET next_tick = NULL WHERE workflow = ?", (former,))
+    schedule_rows.clear_next_tick(db, former)
     if (seen := db.value("SELECT seen FROM follower WHERE schedule = ?", (former,))) is not None:
         rows = [(seen, schedule), (tx.batch.revision, former)]
-        db.executemany("UPDATE follower SET seen = ? WHERE schedule = ?", rows)
-    db.execute(
-        "UPDATE OR IGNORE event_start SET schedule = ?2 WHERE schedule = ?1"
-        " AND topic = (SELECT topic FROM topic_schedule WHERE schedule = ?2)",
-        (former, schedule),
-    )
-    db.execute("UPDATE event_group_run SET schedule = ? WHERE schedule = ?", (schedule, former))
-    sql = "UPDATE OR IGNORE kept_tick SET schedule = ? WHERE schedule = ?"
-    db.execute(sql, (schedule, former))
+        schedule_rows.set_seen(db, rows)
+    move_starts(db, former, schedule)
+    move_groups(db, schedule, former)
+    schedule_rows.move_kept_ticks(db, schedule, former)
     recount(tx, former)
     recount(tx, schedule)
 
@@ -154,5 +150,4 @@ def _record_name(tx: RunTransaction, old: str, new: str) -> None:
         (new, last_deletion(db, new)[0]),
     )
     if after is not None:
-        sql = "UPDATE workflow_deletion SET version = ?, at = 0 WHERE workflow = ?"
-        db.execute(sql, (after, new))
+        success_rows.restore_deletion(db, after, new)

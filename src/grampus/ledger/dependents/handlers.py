@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from grampus.ledger.backfills import repair_rows
 from grampus.ledger.backfills.apply import answer_without_start, insert_backfill
 from grampus.ledger.backfills.commands import StartRepair
 from grampus.ledger.commands import Refusal
@@ -60,7 +61,7 @@ def start_listed(
 ) -> None:
     """Its range may overlap that of its cause, if a workflow waits for its own earlier ticks."""
     insert_backfill(tx, start)
-    tx.db.execute("UPDATE backfill SET cause = ? WHERE id = ?", (cause, start.backfill))
+    repair_rows.set_cause(tx.db, cause, start.backfill)
     tx.db.executemany(
         "INSERT INTO backfill_dependent VALUES (?, ?, ?, ?, ?, ?)",
         [

@@ -6,6 +6,7 @@ In a project, every edit gives each workflow a version, which would keep its bun
 from __future__ import annotations
 
 from grampus.domain.definition.file_changes import differs_beyond_files
+from grampus.ledger.runs.apply.rows import workflow_rows
 from grampus.ledger.runs.apply.rows.callee_rows import is_callee
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
@@ -48,5 +49,5 @@ def on_new_version(tx: RunTransaction, name: str, before: int, version: int) -> 
     for (unused,) in tx.db.query(_UNUSED, (name, KEPT_VERSIONS)):
         if is_callee(tx, name, unused):
             continue
-        tx.db.execute("DELETE FROM workflow_version WHERE name = ? AND version = ?", (name, unused))
+        workflow_rows.delete_version(tx.db, name, unused)
         tx.forget_graph(name, unused)

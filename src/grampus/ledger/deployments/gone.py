@@ -12,6 +12,7 @@ from msgspec import UNSET
 
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
 from grampus.ledger.deployments.commands import Deployment, Published
+from grampus.ledger.runs.apply.rows import schedule_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import DeleteWorkflow, PauseSchedule
 from grampus.ledger.runs.gone_rows import GONE
@@ -100,8 +101,7 @@ def _mark(tx: RunTransaction, at: int, name: str) -> bool:
 def take_over_pause(tx: RunTransaction, command: PauseSchedule) -> None:
     """Whoever pauses such a schedule again wants it paused after its return too."""
     if command.paused:
-        sql = "UPDATE schedule SET paused_by = ? WHERE workflow = ? AND paused_by = ?"
-        tx.db.execute(sql, (command.by, command.workflow, GONE))
+        schedule_rows.replace_pauser(tx.db, command.by, command.workflow, GONE)
 
 
 def forget_gone(tx: RunTransaction, command: DeleteWorkflow) -> None:

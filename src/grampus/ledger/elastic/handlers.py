@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from grampus.domain.run import AttemptState
+from grampus.ledger.alerts import state_rows
 from grampus.ledger.commands import Refusal
 from grampus.ledger.elastic.commands import DeleteSessions, ForgetWorker, SetLeaving, SetWorkerSize
 from grampus.ledger.elastic.queries import UNUSED_SESSION, ephemeral_name, has_vanished, read_drain
+from grampus.ledger.keys import worker_rows
+from grampus.ledger.runs.apply.rows import session_rows
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import DrainWorker, EndWorkerSession
@@ -31,18 +34,15 @@ def forget_after_leave(tx: RunTransaction, command: EndWorkerSession) -> None:
 
 
 def _forget(tx: RunTransaction, name: str) -> None:
-    for sql in (
-        "DELETE FROM ephemeral_worker WHERE name = ?",
-        "DELETE FROM worker_key WHERE name = ?",
-        "DELETE FROM alert_worker WHERE session IN (SELECT id FROM session WHERE name = ?)",
-        "UPDATE session SET forgotten = 1 WHERE name = ?",
-    ):
-        tx.db.execute(sql, (name,))
+    worker_rows.delete_ephemeral(tx.db, name)
+    worker_rows.delete_key(tx.db, name)
+    state_rows.forget_worker(tx.db, name)
+    session_rows.mark_forgotten(tx.db, name)
 
 
 def delete_sessions(tx: RunTransaction, command: DeleteSessions) -> str:
     for session in command.sessions:
-        tx.db.execute(f"DELETE FROM session WHERE id = ? AND {UNUSED_SESSION}", (session,))
+        session_rows.delete_session(tx.db, session, UNUSED_SESSION)
     return "deleted"
 
 
@@ -77,11 +77,10 @@ def set_leaving(tx: RunTransaction, command: SetLeaving) -> bool:
     if drain is None or not drain.is_changed_by(command.leaving):
         return False
     tx.apply(DrainWorker(command.at, drain.worker, command.leaving, drain.worker))
-    sql = "UPDATE session SET leaving = ? WHERE id = ?"
-    tx.db.execute(sql, (int(command.leaving), command.session))
+    session_rows.set_leaving(tx.db, int(command.leaving), command.session)
     return True
 
 
 def remember_drain(tx: RunTransaction, command: DrainWorker) -> None:
     """An admin's drain outlasts a restart, even if the worker was draining itself already."""
-    tx.db.execute("UPDATE session SET leaving = 0 WHERE name = ? AND leaving", (command.name,))
+    session_rows.end_leaving(tx.db, command.name)

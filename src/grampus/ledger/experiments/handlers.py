@@ -28,6 +28,7 @@ from grampus.ledger.experiments.commands import (
 )
 from grampus.ledger.experiments.element_params import trial_values
 from grampus.ledger.models.commands import AddModelVersion
+from grampus.ledger.runs.apply.rows import blob_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import AttemptFinished
 from grampus.storage.sqlite import Database
@@ -68,7 +69,7 @@ def fold_experiments(tx: RunTransaction, command: FoldExperiments) -> None:
     if db.value("SELECT id FROM experiment_change WHERE n = ?", (change.n,)) == change.id:
         db.execute("DELETE FROM experiment_change WHERE n <= ?", (change.n,))
         owners = _change_owner(0), _change_owner(change.n)
-        db.execute("DELETE FROM blob_ref WHERE owner BETWEEN ? AND ?", owners)
+        blob_rows.drop_refs_from_to(db, *owners)
         _insert(db, change)
 
 
@@ -83,9 +84,9 @@ def _change_owner(n: int) -> str:
 
 
 def _set_blobs(db: Database, owner: str, hashes: Iterable[str]) -> None:
-    db.execute("DELETE FROM blob_ref WHERE owner = ?", (owner,))
+    blob_rows.drop_refs(db, owner)
     rows = [(hash, owner) for hash in hashes if hash]
-    db.executemany("INSERT OR IGNORE INTO blob_ref (hash, owner) VALUES (?, ?)", rows)
+    blob_rows.add_refs(db, rows)
 
 
 def put_artifact(tx: RunTransaction, command: PutArtifact) -> Refusal | None:
@@ -106,7 +107,7 @@ def delete_artifacts(tx: RunTransaction, command: DeleteArtifacts) -> None:
     db.execute("DELETE FROM experiment_file WHERE path = ?", (path,))
     _set_blobs(db, f"artifact:{path}", ())
     db.execute("DELETE FROM experiment_file WHERE path > ? AND path < ?", below(path))
-    db.execute("DELETE FROM blob_ref WHERE owner > ? AND owner < ?", below(f"artifact:{path}"))
+    blob_rows.drop_refs_between(db, *below(f"artifact:{path}"))
 
 
 def below(folder: str) -> tuple[str, str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from grampus.ledger import meta_rows
 from grampus.ledger.alerts.raising import find_channels, write_alert
 from grampus.ledger.alerts.subjects import EXPIRY
 from grampus.ledger.expiry.commands import (
@@ -25,18 +26,14 @@ def report_expiry(tx: RunTransaction, command: ReportExpiry) -> None:
 
 
 def record_snapshot(tx: RunTransaction, command: RecordSnapshot) -> None:
-    _set(tx, "last_snapshot", command.at)
+    meta_rows.set_value(tx.db, "last_snapshot", command.at)
 
 
 def set_snapshot_age(tx: RunTransaction, command: SetSnapshotAge) -> None:
     if not tx.db.value("SELECT value FROM meta WHERE key = 'snapshot_max_age'"):
-        _set(tx, "snapshot_rule_since", command.at)
-    _set(tx, "snapshot_max_age", command.max_age)
+        meta_rows.set_value(tx.db, "snapshot_rule_since", command.at)
+    meta_rows.set_value(tx.db, "snapshot_max_age", command.max_age)
 
 
 def publish_authority(tx: RunTransaction, command: PublishAuthority) -> None:
-    _set(tx, "authority", command.certificate)
-
-
-def _set(tx: RunTransaction, key: str, value: int | bytes) -> None:
-    tx.db.execute("INSERT OR REPLACE INTO meta (key, value) VALUES (?, ?)", (key, value))
+    meta_rows.set_value(tx.db, "authority", command.certificate)

@@ -13,6 +13,7 @@ from grampus.domain.workflow import Wait, Workflow
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dates.period_runs import ask_for_periods
 from grampus.ledger.following.commands import FireFollower
+from grampus.ledger.runs.apply.rows import schedule_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.kept_ticks import note_outcome
 from grampus.ledger.runs.apply.workflows.queued_starts import start_or_queue
@@ -62,7 +63,7 @@ def fire_follower(tx: RunTransaction, command: FireFollower) -> str | Refusal:
             return outcome
         note_outcome(tx, command.at, schedule, command.tick, outcome)
         answer = outcome.kind
-    db.execute("UPDATE follower SET seen = ? WHERE schedule = ?", (command.revision, schedule))
+    schedule_rows.set_seen(db, [(command.revision, schedule)])
     return answer
 
 
@@ -110,13 +111,10 @@ def follow_workflows(tx: RunTransaction, at: int, workflow: str) -> None:
     ):
         if name not in following:
             _leave_out_unseen(tx, at, name)
-            db.execute("DELETE FROM follower WHERE schedule = ?", (name,))
+            schedule_rows.delete_follower(db, name)
         db.execute("DELETE FROM follower_name WHERE schedule = ?", (name,))
     for name, names in following.items():
-        db.execute(
-            "INSERT OR IGNORE INTO follower (schedule, seen) VALUES (?, ?)",
-            (name, tx.batch.revision),
-        )
+        schedule_rows.add_follower(db, name, tx.batch.revision)
         db.executemany(
             "INSERT INTO follower_name (schedule, name) VALUES (?, ?)",
             [(name, each) for each in names],

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from grampus.domain.health.condition import Condition
 from grampus.domain.health.tracker import Notice, opening_notice
+from grampus.ledger.alerts import state_rows
 from grampus.ledger.alerts.commands import RUN_CHANNEL, AddAlertRule
 from grampus.ledger.alerts.raising import find_channels, write_alert
 from grampus.ledger.alerts.rules import add_rule
@@ -29,11 +30,11 @@ def record_conditions(tx: RunTransaction, command: RecordConditions) -> str | Re
         for channel in find_channels(tx, command.at, "worker", notice.workflow):
             _write(tx, command.at, channel, notice)
     for key in command.forgotten:
-        db.execute("DELETE FROM health_condition WHERE kind = ? AND subject = ?", key)
+        state_rows.delete_condition(db, *key)
     for record in command.changed:
         each = record.condition
-        db.execute(
-            "INSERT OR REPLACE INTO health_condition VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+        state_rows.put_condition(
+            db,
             (
                 each.kind, each.subject, each.cause, each.remedy, each.severity, each.since,
                 each.evidence, int(record.is_present), record.incident, record.incidents,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from grampus.ledger.lineage.commands import MeasureVersion, RecordLineage, RecordRead
+from grampus.ledger.models import version_rows
 from grampus.ledger.models.apply import MAX_METRICS
 from grampus.ledger.models.events import ModelChanged
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -40,7 +41,7 @@ def measure_version(tx: RunTransaction, command: MeasureVersion) -> None:
     new = [item for item in command.metrics.items() if item[0] not in metrics]
     if added := dict(new[: MAX_METRICS - len(metrics)]):
         encoded = msgspec.json.encode(metrics | added, order="sorted")
-        tx.db.execute(f"UPDATE model_version SET metrics = ? {where}", (encoded, *key))
+        version_rows.set_metrics(tx.db, encoded, *key)
         tx.emit(
             ModelChanged, at=command.at, model=command.model, change="measured",
             version=command.version, alias="", by=command.by,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from grampus.domain.schedules.outdated import PARTITIONS
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.ledger.airflow.commands import DeclareEnding
 from grampus.ledger.datasets.turns import queue_after_period
@@ -17,11 +16,13 @@ from grampus.ledger.links.commands import (
     FoundLink,
     LinkWait,
 )
+from grampus.ledger.runs.apply.rows import link_rows
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.former_names import present_name
+from grampus.ledger.succeeded_ticks import success_rows
 from grampus.ledger.succeeded_ticks.apply import ask_for_task, last_deletion
 from grampus.ledger.succeeded_ticks.run_links import UNSEEN, find_top, head_of
 from grampus.ledger.succeeded_ticks.tick_links import EARLIER, IN_DOUBT, keep_links_of_run, names_of
@@ -35,17 +36,8 @@ _RERUNS = """
 SELECT id, workflow, version, started FROM rerun CROSS JOIN run ON id = rerun.run WHERE source = ?
 ORDER BY seq
 """
-#: A link to partitions has seen a version of their dataset.
-_LATEST_VERSION = f"""iif(used GLOB '{PARTITIONS}*', (
-    SELECT coalesce(max(numbered), 0) FROM dataset
-    WHERE name = substr(used, 2, instr(used, '/') - 2) AND trial = ''
-), NULL)"""
 _LACKING = "SELECT via FROM run_link WHERE run = ? EXCEPT SELECT via FROM run_link WHERE run = ?"
 _HAS_PASSED = "SELECT 1 FROM task_run WHERE run = ? AND idx = ? AND state = 'SUCCEEDED'"
-_COPY = """
-INSERT INTO run_link SELECT ?, via, used, first, last, seen, '' FROM run_link
-WHERE run = ? AND via = ?
-"""
 _WAS_THERE = "SELECT 1 FROM data WHERE name = ? AND tick = ? AND revision < ?"
 
 
@@ -63,7 +55,7 @@ def _add(tx: RunTransaction, at: int, link: FoundLink, seen: int, *, replaces: b
         # A sub-run may be retried alone. Then its parent still has the old result.
         replaces &= tx.db.value("SELECT ended FROM run WHERE id = ?", (top[0],)) is None
     # A new schedule may have changed the tick that it waits for.
-    tx.db.execute("DELETE FROM run_link WHERE run = ? AND via = ? AND seen = ?", (*top, UNSEEN))
+    link_rows.delete_seen(tx.db, *top, UNSEEN)
     tx.db.execute(
         f"INSERT OR {'REPLACE' if replaces else 'IGNORE'} INTO run_link"
         " VALUES (?, ?, ?, ?, ?, ?, '')",
@@ -107,19 +99,14 @@ def link_inputs(tx: RunTransaction, command: DeclareEnding) -> None:
 
 
 def close_link(tx: RunTransaction, command: CloseLink) -> None:
-    tx.db.execute(
-        "UPDATE run_link SET first = ?, last = ?, open = '' WHERE run = ? AND open != ''",
-        (command.first, command.last, command.run),
-    )
+    link_rows.close_all(tx.db, command.first, command.last, command.run)
     _keep_if_newest(tx, command.run)
     queue_after_period(tx, command.at, command.run)
 
 
 def close_links(tx: RunTransaction, command: CloseLinks) -> None:
-    tx.db.executemany(
-        "UPDATE run_link SET first = ?, last = ?, open = ''"
-        " WHERE run = ? AND used = ? AND open != ''",
-        [(*ticks, command.run, name) for name, ticks in command.others.items()],
+    link_rows.close_links(
+        tx.db, [(*ticks, command.run, name) for name, ticks in command.others.items()]
     )
     close_link(tx, command)
 
@@ -153,14 +140,9 @@ def _add_earlier(tx: RunTransaction, at: int, earlier: EarlierLink) -> None:
     db, link = tx.db, earlier.link
     _add(tx, at, link, EARLIER if earlier.changed is None else 0, replaces=False)
     if earlier.changed is not None:
-        sql = "UPDATE data SET stamp = ? WHERE name = ? AND tick = ? AND stamp = 0"
-        db.execute(sql, (EARLIER, link.used, earlier.changed))
+        success_rows.set_first_stamp(db, EARLIER, link.used, earlier.changed)
     if not earlier.is_known and (top := _find_holder(tx, link)):
-        db.execute(
-            "UPDATE data SET stamp = ? WHERE stamp <= ?"
-            " AND (name, tick) = (SELECT workflow, tick FROM run_tick WHERE run = ?)",
-            (IN_DOUBT, EARLIER, top[0]),
-        )
+        success_rows.lower_stamp_of_run(db, IN_DOUBT, EARLIER, top[0])
 
 
 def _pass_to_reruns(tx: RunTransaction, run: str) -> None:
@@ -176,7 +158,7 @@ def _pass_to_reruns(tx: RunTransaction, run: str) -> None:
                 if started is None or db.one(_HAS_PASSED, (rerun, index.get(head_of(via))))
             ]
             if reused:
-                db.executemany(_COPY, reused)
+                link_rows.copy_links_of_waits(db, reused)
                 _keep_if_newest(tx, rerun)
                 sources.append(rerun)
 
@@ -184,21 +166,9 @@ def _pass_to_reruns(tx: RunTransaction, run: str) -> None:
 def accept_dates(tx: RunTransaction, command: AcceptDates) -> None:
     db, schedule, workflow = tx.db, command.name, workflow_of(command.name)
     rows = [(command.revision, schedule, tick) for tick in command.ticks]
-    db.executemany(
-        "UPDATE tick_link SET stale = 0 WHERE stale > 0 AND stale <= ? AND schedule = ?"
-        " AND tick = ?",
-        rows,
-    )
+    link_rows.accept_stale(db, rows)
     # Otherwise a rerun that reuses the wait would make the tick outdated again.
     named = schedule if is_named(schedule) else ""
-    db.executemany(
-        f"UPDATE run_link SET seen = coalesce({_LATEST_VERSION}, max(seen, ?)) WHERE run IN"
-        " (SELECT run FROM run_tick WHERE workflow = ? AND tick = ? AND schedule = ?)",
-        [(command.revision, workflow, tick, named) for tick in command.ticks],
-    )
+    link_rows.mark_seen(db, [(command.revision, workflow, tick, named) for tick in command.ticks])
     for name in names_of(tx.db, workflow):
-        db.executemany(
-            "UPDATE tick_link SET stale = -1 WHERE name = ? AND tick = ? AND schedule = ?"
-            " AND used = ? AND stale = 0",
-            [(name, tick, schedule, used) for tick, used in command.overruled],
-        )
+        link_rows.overrule(db, [(name, tick, schedule, used) for tick, used in command.overruled])

@@ -13,7 +13,7 @@ from grampus.ledger.notes.commands import FreeNoteSpace
 from grampus.ledger.notes.events import NoteChanged
 from grampus.ledger.notes.rows import NoteRow
 from grampus.ledger.notes.versions_kept import obsolete_program_versions, obsolete_versions
-from grampus.ledger.runs.apply.rows.blob_rows import release
+from grampus.ledger.runs.apply.rows.blob_rows import delete_released, release
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
 #: Maximum number of deleted notes and folders that can still be restored.
@@ -95,11 +95,7 @@ def total_size(tx: RunTransaction) -> int:
 
 
 def trim_released(tx: RunTransaction, at: int) -> None:
-    tx.db.execute(
-        "DELETE FROM note_released WHERE hash IN"
-        " (SELECT hash FROM note_released WHERE at < ? ORDER BY at, hash LIMIT ?)",
-        (at - KEEP_RELEASED_MS, rows.MAX_NOTES_PER_COMMAND),
-    )
+    delete_released(tx.db, at - KEEP_RELEASED_MS, rows.MAX_NOTES_PER_COMMAND)
 
 
 def limit_deleted(tx: RunTransaction, at: int) -> None:

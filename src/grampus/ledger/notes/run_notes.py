@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.workflow import Notebook
+from grampus.ledger.runs.apply.rows import result_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import ReportAttempt
 
@@ -50,8 +51,4 @@ def find_failed_notebook(tx: RunTransaction, report: ReportAttempt) -> tuple[str
 def keep_output(tx: RunTransaction, run: str, task: int, value: Value) -> None:
     """Stores the output of a failed attempt, which is the notebook with the cells that were
     executed."""
-    tx.db.execute(
-        "INSERT OR REPLACE INTO output (run, task, encoding, data, blob, size)"
-        " VALUES (?, ?, ?, ?, ?, ?)",
-        (run, task, value.encoding, value.data, value.blob, value.size),
-    )
+    result_rows.put_output(tx.db, run, task, value.encoding, value.data, value.blob, value.size)

@@ -7,6 +7,7 @@ from itertools import chain, repeat
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run_warnings import TOLERATED
 from grampus.ledger.runs.apply.maps import read_map, write_map
+from grampus.ledger.runs.apply.rows import run_rows
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning, withdraw_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.work.map_handlers import check_epoch
@@ -23,9 +24,8 @@ def mark_batches(tx: RunTransaction, command: MarkBatches) -> bool | Refusal:
         return False
     failed = [element_index(index, number) for number, mark in enumerate(command.failed) if mark]
     reasons = chain(command.reasons, repeat("an element failed: see its log"))
-    tx.db.executemany(
-        "UPDATE element SET state = 'FAILED', reason = ? WHERE run = ? AND idx = ?",
-        [(reason, run, batch) for batch, reason in zip(failed, reasons, strict=False)],
+    run_rows.fail_elements(
+        tx.db, [(reason, run, batch) for batch, reason in zip(failed, reasons, strict=False)]
     )
     found = read_map(tx, run, index)
     write_map(tx, run, index, found._replace(done=found.total - len(failed), failed=len(failed)))

@@ -11,10 +11,12 @@ from grampus.domain.access.roles import EVERYTHING
 from grampus.domain.flow.elements import PARAM_INPUT
 from grampus.domain.run import Value
 from grampus.domain.values.export import RESULT
+from grampus.ledger.access import author_rows
 from grampus.ledger.access.rows import has_users
 from grampus.ledger.commands import Refusal
 from grampus.ledger.isolation.queries import team_of_version
 from grampus.ledger.outputs.commands import SubmitExport
+from grampus.ledger.runs.apply.rows import workflow_rows
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import SubmitTrial
@@ -50,13 +52,11 @@ def submit_export(tx: RunTransaction, command: SubmitExport) -> object:
     if answer != "created":
         return answer
     # This keeps it out of general lists, and from being the `last` run.
-    tx.db.execute("UPDATE workflow SET has_endpoint = 1 WHERE name = ?", (command.workflow,))
+    workflow_rows.set_has_endpoint(tx.db, command.workflow, True)
     if has_users(tx.db):  # Whoever has asked for it, it runs the code of the source's team.
         team = team_of_version(tx.db, source)
-        tx.db.execute(
-            "INSERT OR REPLACE INTO version_scope (workflow, version, pattern, user, is_trusted)"
-            " SELECT workflow, version, ?, ?, ? FROM run WHERE id = ?",
-            (team or EVERYTHING, NODE_USER, not team, command.run),
+        author_rows.replace_scope_of_run(
+            tx.db, team or EVERYTHING, NODE_USER, not team, command.run
         )
     return answer
 

@@ -15,6 +15,7 @@ from grampus.domain.training.outcome import KeptFiles
 from grampus.domain.values.layout import refusing_pickle
 from grampus.domain.values.trailer import Description, encode_trailer
 from grampus.ledger.alerts.raising import find_channels, write_alert
+from grampus.ledger.cache import entries
 from grampus.ledger.notes.history import trim_released
 from grampus.ledger.outputs.commands import (
     MAX_HASHES,
@@ -24,7 +25,8 @@ from grampus.ledger.outputs.commands import (
     ReportFullDisk,
 )
 from grampus.ledger.outputs.queries import UNUSED_LISTS
-from grampus.ledger.runs.apply.rows.blob_rows import release
+from grampus.ledger.runs.apply.rows import result_rows
+from grampus.ledger.runs.apply.rows.blob_rows import add_refs, drop_ref, release
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
@@ -35,7 +37,7 @@ def keep_listed(tx: RunTransaction, command: KeepListed) -> None:
     key = command.owner, command.run, command.index
     tx.db.execute("INSERT OR IGNORE INTO result_list VALUES (?, ?, ?)", key)
     rows = [(hash, command.owner) for hash in command.hashes]
-    tx.db.executemany("INSERT OR IGNORE INTO blob_ref (hash, owner) VALUES (?, ?)", rows)
+    add_refs(tx.db, rows)
 
 
 def release_listed(tx: RunTransaction, command: ReleaseListed) -> None:
@@ -45,7 +47,7 @@ def release_listed(tx: RunTransaction, command: ReleaseListed) -> None:
     sql = "SELECT hash FROM blob_ref WHERE owner = ? ORDER BY hash LIMIT ?"
     rows = list(db.query(sql, (owner, MAX_HASHES)))
     for (hash,) in rows:
-        db.execute("DELETE FROM blob_ref WHERE owner = ? AND hash = ?", (owner, hash))
+        drop_ref(db, owner, hash)
         release(tx, command.at, hash)
     if len(rows) < MAX_HASHES:
         db.execute("DELETE FROM result_list WHERE hash = ?", (owner,))
@@ -64,15 +66,12 @@ def release_outputs(tx: RunTransaction, command: ReleaseOutputs) -> None:
         when = f"{format_duration(task.keep or 0)} after its run succeeded"
         text = describe_expired(run, task.name, when)
         key = run, index, element_index(index, 0), element_index(index + 1, 0), MAX_HASHES
-        tx.db.execute(
-            "DELETE FROM cache_entry WHERE run = ?1 AND (label = ?2 OR label GLOB ?2 || '.*')",
-            (run, task.name),
-        )
+        entries.delete_entries_of_task(tx.db, run, task.name)
         hashes = _expire_results(tx, key, text) or _expire_files(tx, key, text)
     for hash in hashes:
         release(tx, command.at, hash)
     if not hashes:
-        tx.db.execute("DELETE FROM output_expiry WHERE run = ? AND task = ?", (run, index))
+        result_rows.delete_expiry(tx.db, run, index)
     trim_released(tx, command.at)
 
 
@@ -82,11 +81,7 @@ def _expire_results(
     sql = f"SELECT task, blob FROM output WHERE {_OF_TASK} AND blob NOT NULL ORDER BY task LIMIT ?"
     rows = list(tx.db.query(sql, key))
     data = refusing_pickle(text) + encode_trailer(Description(expired=text))
-    tx.db.executemany(
-        "UPDATE output SET encoding = 'pickle', data = ?, blob = NULL, size = ?"
-        " WHERE run = ? AND task = ?",
-        [(data, len(data), key[0], task) for task, _ in rows],
-    )
+    result_rows.replace_outputs(tx.db, [(data, len(data), key[0], task) for task, _ in rows])
     return [hash for _, hash in rows]
 
 
@@ -97,9 +92,8 @@ def _expire_files(tx: RunTransaction, key: tuple[str, int, int, int, int], text:
     )
     rows = list(tx.db.query(sql, (EXPIRED_FILES, *key)))
     files = msgspec.msgpack.encode(KeptFiles(None, 0, 0, text))
-    tx.db.executemany(
-        "UPDATE outcome SET files = ?, hash = ? WHERE run = ? AND task = ? AND attempt = ?",
-        [(files, EXPIRED_FILES, key[0], task, attempt) for task, attempt, _ in rows],
+    result_rows.replace_files(
+        tx.db, [(files, EXPIRED_FILES, key[0], task, attempt) for task, attempt, _ in rows]
     )
     return [hash for _, _, hash in rows]
 

@@ -11,6 +11,7 @@ import msgspec
 from grampus.domain.definition.pins import digest_of
 from grampus.ledger.packages.commands import RecordPins, RefreshPackages
 from grampus.ledger.packages.queries import ListKey, read_generation, read_pins
+from grampus.ledger.runs.apply.rows import pin_rows
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.runs import keep_package_lists, old_runs
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -46,7 +47,7 @@ def record_pins(tx: RunTransaction, command: RecordPins) -> bool | Refusal:
     ]  # fmt: skip
     if key.group is not None:
         row.append(key.group)
-    tx.db.execute(f"INSERT INTO package_resolution VALUES ({', '.join('?' * len(row))})", row)
+    pin_rows.add_resolution(tx.db, row)
     pins = msgspec.msgpack.encode(command.pins)
     tx.db.execute("INSERT OR IGNORE INTO package_set VALUES (?, ?)", (digest, pins))
     keep_package_lists(tx, run.workflow, run.version)  # The run may be older than version 10.
@@ -57,10 +58,7 @@ def refresh_packages(tx: RunTransaction, command: RefreshPackages) -> bool | Ref
     name = command.workflow
     if tx.db.one("SELECT 1 FROM workflow_version WHERE name = ? LIMIT 1", (name,)) is None:
         return Refusal("not-found", f"there is no workflow, service or job {name}")
-    tx.db.execute(
-        "INSERT OR IGNORE INTO package_refresh SELECT ?, value + 1 FROM meta WHERE key = 'run_seq'",
-        (name,),
-    )
+    pin_rows.begin_generation(tx.db, name)
     _delete_unused(tx, name)
     if tx.db.one("SELECT 1 FROM service WHERE name = ? AND NOT stopped", (name,)) is None:
         return False
@@ -95,13 +93,11 @@ def _delete_unused(tx: RunTransaction, name: str) -> None:
         sql = "SELECT 1 FROM run WHERE workflow = ? AND seq >= ? AND seq < ? LIMIT 1"
         if db.one(sql, (name, generation, following)) is None:
             _delete(tx, "generation = ?2", name, generation)
-            sql = "DELETE FROM package_refresh WHERE workflow = ? AND generation = ?"
-            db.execute(sql, (name, generation))
+            pin_rows.delete_generation(db, name, generation)
 
 
 def _delete(tx: RunTransaction, condition: str, workflow: str, *values: int) -> None:
-    sql = f"DELETE FROM package_resolution WHERE workflow = ?1 AND {condition} RETURNING digest"
-    for digest in sorted(tx.db.query(sql, (workflow, *values))):
+    for digest in sorted(pin_rows.delete_resolutions(tx.db, condition, (workflow, *values))):
         tx.db.execute(
             "DELETE FROM package_set WHERE digest = ?1"
             " AND NOT EXISTS (SELECT 1 FROM package_resolution WHERE digest = ?1)",

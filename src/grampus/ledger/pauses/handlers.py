@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.pauses.commands import EndPause, PauseProject, PauseUntil
+from grampus.ledger.runs.apply.rows import schedule_rows
 from grampus.ledger.runs.apply.rows.pause_rows import Kind, Pause, read_pause, set_end
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import PauseSchedule, PauseWorkflow, Refusal
@@ -67,7 +68,7 @@ def _set_paused(
     if kind == "workflow":
         return tx.apply(PauseWorkflow(at, name, paused))
     if not paused and _stays_paused(tx, name):
-        tx.db.execute("UPDATE schedule SET paused_by = ? WHERE workflow = ?", (GONE, name))
+        schedule_rows.set_pauser(tx.db, GONE, name)
         paused, by = True, GONE
     return tx.apply(PauseSchedule(at, name, paused, by))
 

@@ -10,7 +10,8 @@ from collections.abc import Sequence
 from grampus.domain.workflow import Workflow
 from grampus.ledger.pools.commands import DeletePool, SetPool, SetPoolRate
 from grampus.ledger.pools.events import PoolChanged
-from grampus.ledger.runs.apply.pool_places import describe_batch, read_rate
+from grampus.ledger.runs.apply import pool_places
+from grampus.ledger.runs.apply.pool_places import describe_batch, put_pool, read_rate, set_rate
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.trials import stored_version
 from grampus.ledger.runs.commands import (
@@ -42,12 +43,7 @@ def set_pool(tx: RunTransaction, command: SetPool) -> bool | Refusal:
     is_new = tx.db.one("SELECT 1 FROM pool WHERE name = ?", (command.name,)) is None
     if is_new and tx.db.value("SELECT count(*) FROM pool") >= MAX_POOLS:
         return Refusal("too-many", f"there are {MAX_POOLS} pools, which is the limit: delete some")
-    tx.db.execute(
-        "INSERT INTO pool (name, places, used, changed, author) VALUES (?, ?, 0, ?, ?)"
-        " ON CONFLICT (name) DO UPDATE SET places = excluded.places, changed = excluded.changed,"
-        " author = excluded.author",
-        (command.name, command.places, command.at, command.by),
-    )
+    put_pool(tx.db, command.name, command.places, command.at, command.by)
     _emit(tx, command, command.places)
     return is_new
 
@@ -59,7 +55,7 @@ def set_pool_rate(tx: RunTransaction, command: SetPoolRate) -> bool | Refusal:
         return Refusal("conflict", f"task {task} of {workflow}: {describe_batch(name)}")
     if isinstance(answer := set_pool(tx, SetPool(at, name, places, by)), Refusal):
         return answer
-    tx.db.execute("UPDATE pool SET rate = ? WHERE name = ?", (command.rate, name))
+    set_rate(tx.db, command.rate, name)
     tx.emit(PoolChanged, at=at, keep=False, pool=name, places=places, by=by, rate=command.rate)
     return answer
 
@@ -73,7 +69,7 @@ def delete_pool(tx: RunTransaction, command: DeletePool) -> str | Refusal:
         more = f" and {len(users) - _MAX_NAMES} more" if len(users) > _MAX_NAMES else ""
         text = f"tasks of {', '.join(users[:_MAX_NAMES])}{more} use pool {name}: change them first"
         return Refusal("conflict", f"{text}. `grampus pool set {name} 0` only stops their start")
-    tx.db.execute("DELETE FROM pool WHERE name = ?", (name,))
+    pool_places.delete_pool(tx.db, name)
     _emit(tx, command, None)
     return "deleted"
 

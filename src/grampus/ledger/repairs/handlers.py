@@ -10,6 +10,11 @@ from grampus.ledger.backfills.apply import MAX_UNFINISHED, PRIORITY
 from grampus.ledger.backfills.repair_commands import BeginRepair, EndRepair, FireRepair
 from grampus.ledger.backfills.repair_rows import (
     RepairedDate,
+    add_backfill,
+    add_failed,
+    add_repair,
+    close_repair,
+    extend_repair,
     forget_failures,
     put_date,
     read_scope,
@@ -32,12 +37,6 @@ SELECT id FROM backfill CROSS JOIN repair USING (id)
 WHERE workflow = ? AND ended IS NULL AND state = 'RUNNING' AND is_open AND scope = ? AND cause = ?
 ORDER BY seq
 """
-_INSERT = f"""
-INSERT INTO backfill (
-    id, seq, schedule, workflow, version, params, selected, first, last, ticks, max_parallel,
-    max_failed, state, author, created, dependents, cause
-) VALUES (?, ?, ?, ?, ?, CAST('{{}}' AS BLOB), '{REPAIR}', ?, ?, ?, ?, ?, '{RUNNING}', ?, ?, ?, ?)
-"""
 
 
 def begin_repair(tx: RunTransaction, command: BeginRepair) -> tuple[str, bool] | Refusal:
@@ -49,7 +48,7 @@ def begin_repair(tx: RunTransaction, command: BeginRepair) -> tuple[str, bool] |
         # It has to do all that a new one would.
         forget_failures(db, same)
         last = max(command.at, command.last)
-        db.execute("UPDATE repair SET until = max(until, ?) WHERE id = ?", (last, same))
+        extend_repair(db, last, same)
         settle(tx, command.at, same)
         return same, False
     if (version := _newest(tx, workflow)) is None:
@@ -63,17 +62,15 @@ def begin_repair(tx: RunTransaction, command: BeginRepair) -> tuple[str, bool] |
             return Refusal("conflict", f"{text}, which writes dataset {dataset}")
     # With `dependents` in this column, a first success starts its followers, as at night. An
     # automatic repair needs that, because it is about one workflow. Others start them in order.
-    db.execute(
-        _INSERT,
+    add_backfill(
+        db,
         (
             id, tx.next_revision(), scope.name, workflow, version, command.first, command.last,
             command.ticks, command.max_parallel, command.max_failed, command.by, command.at,
             scope.is_automatic, command.cause,
         ),
     )  # fmt: skip
-    db.execute(
-        "INSERT INTO repair VALUES (?, ?, 1, ?)", (id, encoded, max(command.at, command.last))
-    )
+    add_repair(db, id, encoded, max(command.at, command.last))
     if command.cause:
         add_followers(tx, command.at, workflow, scope.first, scope.last)
     settle(tx, command.at, id)
@@ -153,8 +150,8 @@ def end_repair(tx: RunTransaction, command: EndRepair) -> Refusal | None:
     for each in command.left:
         left = RepairedDate("", FAILED, 0, each.was, each.reason, at)
         put_date(db, id, (each.schedule, each.tick), left)
-    db.execute("UPDATE backfill SET failed = failed + ? WHERE id = ?", (command.unlisted, id))
-    db.execute("UPDATE repair SET is_open = 0 WHERE id = ?", (id,))
+    add_failed(db, command.unlisted, id)
+    close_repair(db, id)
     set_remaining(db, id, 0)
     settle(tx, at, id)
     return None

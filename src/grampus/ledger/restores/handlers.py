@@ -8,6 +8,7 @@ releasing doesn't resume it.
 from __future__ import annotations
 
 from grampus.domain.run import RunState
+from grampus.ledger import meta_rows
 from grampus.ledger.backfills.apply import steer_backfill
 from grampus.ledger.backfills.commands import SteerBackfill
 from grampus.ledger.commands import Refusal
@@ -114,5 +115,4 @@ def note_start(tx: RunTransaction, command: BeginLeadership) -> None:
 
 
 def note_peers(tx: RunTransaction, command: NotePeers) -> None:
-    sql = "INSERT OR REPLACE INTO meta (key, value) VALUES ('peers', ?)"
-    tx.db.execute(sql, (",".join(command.peers),))
+    meta_rows.set_value(tx.db, "peers", ",".join(command.peers))

@@ -11,6 +11,7 @@ from grampus.ledger.run_warnings.commands import (
     RecordTransfers,
     WarnRun,
 )
+from grampus.ledger.runs.apply.rows import attempt_rows
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
@@ -25,11 +26,9 @@ def annotate_attempt(tx: RunTransaction, command: AnnotateAttempt) -> bool:
         return False
     run, index, attempt, ended = found
     if command.image:
-        sql = "UPDATE attempt SET image = ? WHERE session = ? AND n = ?"
-        tx.db.execute(sql, (command.image, *key))
+        attempt_rows.set_image(tx.db, command.image, *key)
     if command.startup:
-        sql = "UPDATE attempt SET startup = ?, cold_reason = ? WHERE session = ? AND n = ?"
-        tx.db.execute(sql, (command.startup, command.cold_reason, *key))
+        attempt_rows.set_startup(tx.db, command.startup, command.cold_reason, *key)
     if command.cache is not None and ended is None:
         record_cache_use(tx, *key, command.cache, command.cached)
     for text in command.warnings:
@@ -39,13 +38,15 @@ def annotate_attempt(tx: RunTransaction, command: AnnotateAttempt) -> bool:
 
 
 def record_process(tx: RunTransaction, command: RecordProcess) -> None:
-    sql = "UPDATE attempt SET process = ? WHERE session = ? AND n = ?"
-    tx.db.execute(sql, (msgspec.msgpack.encode(command.process), command.session, command.n))
+    attempt_rows.set_process(
+        tx.db, msgspec.msgpack.encode(command.process), command.session, command.n
+    )
 
 
 def record_transfers(tx: RunTransaction, command: RecordTransfers) -> None:
-    sql = "UPDATE attempt SET transfers = ? WHERE session = ? AND n = ?"
-    tx.db.execute(sql, (msgspec.msgpack.encode(command.transfers), command.session, command.n))
+    attempt_rows.set_transfers(
+        tx.db, msgspec.msgpack.encode(command.transfers), command.session, command.n
+    )
 
 
 def warn_run(tx: RunTransaction, command: WarnRun) -> None:

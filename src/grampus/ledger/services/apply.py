@@ -10,6 +10,7 @@ from grampus.domain.service import ENDPOINT_TASK, WORKBENCH
 from grampus.domain.workflow import Workflow, read_workflow
 from grampus.ledger.access.scopes import inherit_scope
 from grampus.ledger.models.rejections import Definitions
+from grampus.ledger.runs.apply.rows import workflow_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.workflows import apply_workflow, check_needed_version
 from grampus.ledger.runs.commands import ApplyWorkflow, Refusal, pack_definition, unpack_definition
@@ -360,7 +361,7 @@ def delete_service(tx: RunTransaction, command: DeleteService) -> str | Refusal:
     record_served(tx, command.at, command.name)  # No replica is left to end its periods.
     forget_replaced(tx, command.name)
     tx.db.execute("DELETE FROM service_withdrawn WHERE service = ?", (command.name,))
-    tx.db.execute("UPDATE workflow SET deleted = 1 WHERE name = ?", (command.name,))
+    workflow_rows.mark_deleted(tx.db, command.name)
     tx.emit(WorkflowDeleted, at=command.at, workflow=command.name)
     return "deleted"
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from grampus.domain.run import RunState
 from grampus.domain.workflow import Workflow
 from grampus.ledger.runs.apply import control, parts, runs, worker_sessions
+from grampus.ledger.runs.apply.rows import session_rows, workflow_rows
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows import trials, workflows
@@ -41,10 +42,7 @@ def mark_workflow(tx: RunTransaction, name: str, version: int) -> None:
     has_endpoint = int(
         any(task.endpoint is not None for task in tx.definition(name, version).tasks)
     )
-    tx.db.execute(
-        "UPDATE workflow SET has_endpoint = ? WHERE name = ? AND has_endpoint != ?",
-        (has_endpoint, name, has_endpoint),
-    )
+    workflow_rows.set_has_endpoint(tx.db, name, has_endpoint)
 
 
 def submit_trial(tx: RunTransaction, command: SubmitTrial) -> str | Refusal:
@@ -107,9 +105,7 @@ def open_session(tx: RunTransaction, command: OpenWorkerSession) -> int | Refusa
     answer = worker_sessions.open_session(tx, command)
     if isinstance(answer, int):
         if is_able and answer != before:
-            tx.db.execute(
-                "UPDATE session SET available_since = ? WHERE id = ?", (command.at, answer)
-            )
+            session_rows.set_available(tx.db, command.at, answer)
         _mark_services(tx, answer)
         update_interpreter_keys(tx, command.at, answer)
     return answer
@@ -122,11 +118,8 @@ def drain_worker(tx: RunTransaction, command: DrainWorker) -> bool | Refusal:
         session = tx.db.value(
             "SELECT id FROM session WHERE name = ? ORDER BY id DESC LIMIT 1", (command.name,)
         )
-        tx.db.execute(
-            "UPDATE session SET draining_since = ? WHERE id = ?",
-            (command.at if command.draining else None, session),
-        )
-        tx.db.execute("UPDATE session SET available_since = ? WHERE id = ?", (command.at, session))
+        session_rows.set_draining(tx.db, command.at if command.draining else None, session)
+        session_rows.set_available(tx.db, command.at, session)
         _mark_services(tx, session)
     return answer
 

@@ -10,7 +10,14 @@ import msgspec
 from grampus.domain.run import RunState
 from grampus.domain.service import INTERPRETER_KEYS, SERVICE_KEYS
 from grampus.ledger.keys.service_addresses import address_field
-from grampus.ledger.runs.apply.endpoints import STEADY_MS, withdraw_key
+from grampus.ledger.runs.apply.endpoints import (
+    STEADY_MS,
+    put_endpoint,
+    set_key,
+    trim_changes,
+    withdraw_key,
+)
+from grampus.ledger.runs.apply.rows import run_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import EndpointChanged
 from grampus.ledger.runs.graph import Graph
@@ -55,13 +62,9 @@ def report_health(tx: RunTransaction, command: ReportHealth) -> str:
         return "done"
     is_changed = before is None or bool(ready) != command.ready
     if ready and not command.ready and at - since >= STEADY_MS:
-        db.execute("UPDATE task_run SET failures = 0 WHERE run = ? AND idx = ?", (run, index))
-    db.execute(
-        "INSERT INTO endpoint (session, n, run, change, ready, has_answered, port, relay, reason,"
-        " since, key) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, NULL) ON CONFLICT (session, n) DO"
-        " UPDATE SET change = excluded.change, ready = excluded.ready, port = excluded.port,"
-        " has_answered = max(has_answered, excluded.ready), relay = excluded.relay,"
-        " reason = excluded.reason, since = excluded.since",
+        run_rows.clear_failures(db, run, index)
+    put_endpoint(
+        db,
         (
             session, n, run, command.change, int(command.ready), int(command.ready), command.port,
             command.relay, command.reason, at if is_changed else since,
@@ -127,7 +130,7 @@ def _put_key(
     owner = tx.db.one("SELECT session, n FROM endpoint WHERE key = ?", (key,))
     if key is None or (owner is not None and owner != where):
         return
-    tx.db.execute("UPDATE endpoint SET key = ? WHERE session = ? AND n = ?", (key, *where))
+    set_key(tx.db, key, *where)
     tx.space.begin()
     tx.space.put(key, value, 0)
     tx.space.commit(at)
@@ -136,9 +139,4 @@ def _put_key(
 def _forget_old_changes(tx: RunTransaction, run: str) -> None:
     """Deletes the oldest events about the health of a run, so that an endpoint that often starts
     and stops answering does not fill the ledger."""
-    tx.db.execute(
-        "DELETE FROM event WHERE run = ? AND kind = 'endpoint.changed' AND revision <="
-        " (SELECT revision FROM event WHERE run = ? AND kind = 'endpoint.changed'"
-        " ORDER BY revision DESC LIMIT 1 OFFSET ?)",
-        (run, run, MAX_KEPT_CHANGES - 1),
-    )
+    trim_changes(tx.db, run, MAX_KEPT_CHANGES - 1)

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from grampus.domain.model import ModelReference
-from grampus.ledger.models import alias_past
+from grampus.ledger.models import alias_past, version_rows
 from grampus.ledger.models import apply as models
 from grampus.ledger.models.commands import RollBackModelAlias, SetModelAlias
 from grampus.ledger.models.followed import (
@@ -118,7 +118,7 @@ def _move_alias(tx: RunTransaction, command: SetModelAlias) -> int | Refusal:
     if isinstance(before, Refusal) or before == command.version:
         return before
     where = (command.model, command.alias)
-    tx.db.execute("UPDATE model_alias SET rolled_back = 1 WHERE model = ? AND alias = ?", where)
+    version_rows.mark_rolled_back(tx.db, *where)
     alias_past.return_to(tx.db, *where, command.version)
     alias_past.forget(tx.db, *where, before)
     return before

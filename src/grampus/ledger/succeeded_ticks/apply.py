@@ -14,6 +14,7 @@ from msgspec import UNSET
 
 from grampus.domain.run import RunState, TaskState
 from grampus.ledger.runs.apply.datasets.trials import may_count_for_tick
+from grampus.ledger.runs.apply.rows import link_rows, run_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import is_unpublished
 from grampus.ledger.runs.events import (
@@ -95,7 +96,7 @@ def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> No
                 run, of_run = event.run, _keep_tick(tx, event, event.tick)
                 follow(tx, event, of_run)
         elif isinstance(event, RunDeleted):
-            tx.db.execute("DELETE FROM run_tick WHERE run = ?", (event.run,))
+            run_rows.delete_run_tick(tx.db, event.run)
         elif isinstance(event, WorkflowDeleted) and not is_hidden(tx, event.workflow):
             version = tx.db.value("SELECT version FROM workflow WHERE name = ?", (event.workflow,))
             forget_dates(tx, event.workflow, version, event.at)
@@ -114,7 +115,7 @@ def _update_links(tx: RunTransaction, event: object) -> None:
         case RunStarted() | RunRetried():
             run_links.on_round(tx, event.run, event.revision)
         case RunDeleted():
-            tx.db.execute("DELETE FROM run_link WHERE run = ?", (event.run,))
+            link_rows.delete_of_run(tx.db, event.run)
         case WorkflowApplied():
             tick_links.forget_order_only(tx, event.workflow)
 
@@ -126,7 +127,7 @@ def _update_coverage(tx: RunTransaction, event: object) -> None:
         case TickDone():
             coverage.on_tick_done(tx, event)
         case RunDeleted():
-            tx.db.execute("DELETE FROM run_coverage WHERE run = ?", (event.run,))
+            coverage.forget_run(tx.db, event.run)
         case WorkflowApplied():
             continue_schedules(tx, event.workflow)
 
@@ -143,10 +144,7 @@ def _read_tick(tx: RunTransaction, run: str) -> RunTick | None:
 
 def _keep_tick(tx: RunTransaction, event: RunSubmitted, tick: int) -> RunTick:
     of_run = RunTick(event.workflow, tick, event.schedule or "", event.backfill or "")
-    tx.db.execute(
-        "INSERT INTO run_tick (run, workflow, tick, schedule, backfill) VALUES (?, ?, ?, ?, ?)",
-        (event.run, *of_run),
-    )
+    run_rows.add_run_tick(tx.db, event.run, *of_run)
     coverage.on_tick_run(tx, event, tick)
     return of_run
 
@@ -306,8 +304,8 @@ def _forget_oldest(tx: RunTransaction, name: str) -> None:
     db = tx.db
     oldest = name, db.value("SELECT min(tick) FROM data WHERE name = ?", (name,))
     db.execute("DELETE FROM data WHERE name = ? AND tick = ?", oldest)
-    db.execute("DELETE FROM tick_link WHERE name = ? AND tick = ?", oldest)
-    db.execute("DELETE FROM tick_version WHERE used = ? AND date = ?", oldest)
+    link_rows.delete_of_tick(db, *oldest)
+    link_rows.delete_versions(db, [oldest])
     db.execute("UPDATE data_name SET ticks = ticks - 1 WHERE name = ?", (name,))
 
 
@@ -323,8 +321,7 @@ def write_accepted(
         rows,
     )
     if replaces:
-        sql = "DELETE FROM tick_version WHERE used = ? AND date = ?"
-        tx.db.executemany(sql, [row[:2] for row in rows])
+        link_rows.delete_versions(tx.db, [row[:2] for row in rows])
     recount(tx, name)
 
 

@@ -4,8 +4,17 @@ from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import name_range
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.succeeded_ticks.tick_links import OF_WORKFLOW
 from grampus.ledger.tick_windows.succession import forget_windows
+
+#: Columns with the name of a workflow, or of one of its tasks or schedules.
+_OF_NAMES = (
+    ("tick_link", "name"), ("tick_version", "used"), ("period_run", "name"),
+    ("open_date", "schedule"),
+)  # fmt: skip
+_OF_WORKFLOW = (
+    ("former_name", "heir"), ("accepted_time", "workflow"), ("newest_date", "workflow"),
+    ("failing", "workflow"), ("date_note", "workflow"),
+)  # fmt: skip
 
 
 def is_hidden(tx: RunTransaction, name: str) -> bool:
@@ -28,12 +37,9 @@ def forget_dates(tx: RunTransaction, name: str, version: int, at: int) -> None:
     )
     db.execute("UPDATE data_name SET ticks = 0 WHERE name > ? AND name < ?", tasks)
     db.execute("INSERT OR REPLACE INTO workflow_deletion VALUES (?, ?, ?)", (name, version, at))
-    db.execute(f"DELETE FROM tick_link WHERE {OF_WORKFLOW}", names)
-    db.execute("DELETE FROM tick_version WHERE used = ? OR used > ? AND used < ?", names)
-    db.execute(f"DELETE FROM period_run WHERE {OF_WORKFLOW}", names)
-    db.execute("DELETE FROM former_name WHERE heir = ?", (name,))
-    for table in ("accepted_time", "newest_date", "failing", "date_note"):
-        db.execute(f"DELETE FROM {table} WHERE workflow = ?", (name,))
-    sql = "DELETE FROM open_date WHERE schedule = ? OR schedule > ? AND schedule < ?"
-    db.execute(sql, names)
+    for table, column in _OF_NAMES:
+        where = f"{column} = ? OR {column} > ? AND {column} < ?"
+        db.execute(f"DELETE FROM {table} WHERE {where}", names)
+    for table, column in _OF_WORKFLOW:
+        db.execute(f"DELETE FROM {table} WHERE {column} = ?", (name,))
     forget_windows(tx, name)

@@ -12,6 +12,7 @@ from grampus.domain.schedules.needs import find_dependencies
 from grampus.domain.schedules.schedule_names import find_schedule
 from grampus.domain.workflow import Task, Wait
 from grampus.ledger.runs.apply.overlap import PUBLISHED
+from grampus.ledger.runs.apply.rows import link_rows
 from grampus.ledger.runs.apply.rows.rerun_rows import read_children
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import Event, RunSubmitted
@@ -23,14 +24,6 @@ UNSEEN = -1
 _PARENT = """
 SELECT r.id, r.workflow, r.version, o.idx FROM origin o CROSS JOIN run r ON r.id = o.owner
 WHERE o.run = ?
-"""
-_FOLLOW = """
-INSERT INTO run_link SELECT ?1, '', ?2, ?3, ?3, ?4, ?5
-WHERE NOT EXISTS (SELECT 1 FROM run_link WHERE run = ?1 AND via = '' AND used = ?2)
-"""
-_TAKE_OVER = """
-INSERT OR IGNORE INTO run_link SELECT ?, via, used, first, max(last), ?, '' FROM tick_link
-WHERE name = ? AND tick = ? AND via = '' AND used = ? GROUP BY first
 """
 _HAS_ENDED = """
 SELECT 1 FROM task_run WHERE run = ? AND idx = ? AND state IN ('FAILED', 'TIMED_OUT', 'SKIPPED')
@@ -67,11 +60,7 @@ def on_submitted(tx: RunTransaction, event: RunSubmitted) -> None:
     """A rerun begins with the links of its source, and a follower with what it follows."""
     db, run = tx.db, event.run
     if event.source:
-        db.execute(
-            "INSERT INTO run_link SELECT ?, via, used, first, last, seen, open FROM run_link"
-            " WHERE run = ?",
-            (run, event.source),
-        )
+        link_rows.copy_links(db, run, event.source)
     name = event.schedule or event.workflow
     if event.tick is None:
         return
@@ -79,13 +68,13 @@ def on_submitted(tx: RunTransaction, event: RunSubmitted) -> None:
     if workflow.schedules and not event.schedule:
         # It counts for every schedule, so it takes over what they have followed.
         for used in sorted(find_dependencies(workflow)[0]):
-            db.execute(_TAKE_OVER, (run, event.revision, event.workflow, event.tick, used))
+            link_rows.take_over(db, run, event.revision, event.workflow, event.tick, used)
     schedule = find_schedule(workflow, name)
     if schedule is None or not schedule.after or schedule.order_only:
         return
     open = name if schedule.per else ""
-    db.executemany(
-        _FOLLOW, [(run, used, event.tick, event.revision, open) for used in schedule.after]
+    link_rows.add_followed(
+        db, [(run, used, event.tick, event.revision, open) for used in schedule.after]
     )
     if schedule.per:
         tx.emit(LinkOpened, at=event.at, keep=False, run=run)
@@ -125,13 +114,12 @@ def on_round(tx: RunTransaction, run: str, revision: int) -> None:
         if not via:
             is_renewed = not any(map(is_reused, range(len(graph.tasks))))
         elif index is None or via in selected or not is_kept(index):
-            db.execute("DELETE FROM run_link WHERE run = ? AND via = ?", (run, via))
+            link_rows.delete_of_wait(db, run, via)
             continue
         else:
             is_renewed = repeats_all_after(index)
         if is_renewed:
-            sql = "UPDATE run_link SET seen = ? WHERE run = ? AND via = ?"
-            db.execute(sql, (revision, run, via))
+            link_rows.set_seen(db, revision, run, via)
 
 
 def only_waits(task: Task) -> bool:

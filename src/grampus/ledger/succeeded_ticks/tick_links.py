@@ -12,6 +12,7 @@ from grampus.ledger.runs.apply.datasets.date_versions import hand_on
 from grampus.ledger.runs.apply.datasets.link_names import MISSED
 from grampus.ledger.runs.apply.datasets.partition_links import IS_STILL_UNDONE
 from grampus.ledger.runs.apply.datasets.undoing import mark_if_undone
+from grampus.ledger.runs.apply.rows import link_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.succeeded_ticks.run_links import head_of, is_in_sub_run
@@ -45,9 +46,8 @@ def stamp(tx: RunTransaction, name: str, tick: int, revision: int) -> None:
     """Records that a workflow or task has succeeded for a tick, perhaps once more."""
     values = revision, name, tick
     tx.db.execute("UPDATE data SET stamp = ? WHERE name = ? AND tick = ?", values)
-    mark = "UPDATE tick_link SET stale = ?1 WHERE used = ?2"
-    tx.db.execute(f"{mark} AND last = first AND first = ?3", values)
-    tx.db.execute(f"{mark} AND last > first AND last >= ?3 AND first <= ?3", values)
+    link_rows.outdate_single(tx.db, *values)
+    link_rows.outdate_ranges(tx.db, *values)
 
 
 def outdate_users_of_reloads(tx: RunTransaction, dataset: str, versions: list[int]) -> None:
@@ -70,9 +70,8 @@ def keep_links(tx: RunTransaction, run: str, schedule: str, tick: int, name: str
     db, (workflow, _, task) = tx.db, name.partition("/")
     hand_on(tx, run, schedule, tick, name)
     # A run without a named schedule counts for all of them.
-    delete = "DELETE FROM tick_link AS l WHERE name = ?1 AND tick = ?2 AND (schedule = ?3 OR ?4)"
     success = name, tick, schedule, not is_named(schedule)
-    db.execute(f"{delete} AND NOT ({IS_STILL_UNDONE})", (*success, run))
+    link_rows.delete_of_success(db, (*success, run), IS_STILL_UNDONE)
     mark_if_undone(tx, name, tick)
     links = db.query(
         "SELECT via, used, first, last, seen FROM run_link WHERE run = ? ORDER BY via, used, first",
@@ -101,7 +100,7 @@ def keep_links(tx: RunTransaction, run: str, schedule: str, tick: int, name: str
         if not newer and last > first:
             newer = db.value(_NEWER_IN_PERIOD, (used, first, last, seen))
         row = name, tick, schedule, via, used, first, last, newer or (EARLIER if seen == 0 else 0)
-        db.execute("INSERT INTO tick_link VALUES (?, ?, ?, ?, ?, ?, ?, ?)", row)
+        link_rows.add_tick_links(db, [row])
 
 
 def _keep_partition_links(
@@ -114,7 +113,7 @@ def _keep_partition_links(
         (*success, via, used, first, last, tx.batch.revision if seen == MISSED else 0)
         for via, used, first, last, seen in links
     ]
-    tx.db.executemany("INSERT INTO tick_link VALUES (?, ?, ?, ?, ?, ?, ?, ?)", rows)
+    link_rows.add_tick_links(tx.db, rows)
 
 
 def _leads_to(graph: Graph, via: str, index: int) -> bool:
@@ -135,5 +134,4 @@ def forget_order_only(tx: RunTransaction, workflow: str) -> None:
     version = tx.db.value("SELECT version FROM workflow WHERE name = ?", (workflow,))
     _, order_only = find_dependencies(tx.definition(workflow, version))
     for used in sorted(order_only):
-        sql = f"DELETE FROM tick_link WHERE {OF_WORKFLOW} AND used = ? AND instr(via, '/') = 0"
-        tx.db.execute(sql, (*name_range(workflow), used))
+        link_rows.delete_uses_of(tx.db, *name_range(workflow), used)

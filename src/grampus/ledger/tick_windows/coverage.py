@@ -12,6 +12,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.events import RunStarted, RunSubmitted, TickDone
 from grampus.ledger.tick_windows import rows
+from grampus.storage.sqlite import Database
 
 #: `earlier` is the run that this one continues, or whose task has started it.
 _STARTED = """
@@ -91,3 +92,7 @@ def on_tick_done(tx: RunTransaction, event: TickDone) -> None:
         rows.record_due(tx.db, rows.Tick(name, event.first, workflow, version), event.last)
         if not event.made:
             rows.forget_oldest(tx.db, name)
+
+
+def forget_run(db: Database, run: str) -> None:
+    db.execute("DELETE FROM run_coverage WHERE run = ?", (run,))

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from grampus.domain.schedules.schedule_names import name_range, schedules_of
 from grampus.domain.schedules.window_starts import find_predecessor
 from grampus.domain.workflow import Schedule
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.former_names import with_workflow
-from grampus.storage.sqlite import Database
+from grampus.storage.sqlite import Database, Value
 
 _OF_WORKFLOW = "schedule = ? OR schedule > ? AND schedule < ?"
 _COPY = """
@@ -86,3 +86,13 @@ def forget_windows(tx: RunTransaction, workflow: str) -> None:
         names = name_range(workflow)
         db.execute(f"DELETE FROM tick_window WHERE {_OF_WORKFLOW}", names)
         db.execute(f"UPDATE run_coverage SET schedule = '' WHERE {_OF_WORKFLOW}", names)
+
+
+def note_reader(db: Database, row: Sequence[Value]) -> None:
+    db.execute(
+        "INSERT INTO tick_reader SELECT r.workflow, ?3, ?4 FROM attempt a CROSS JOIN run r ON"
+        " r.id = a.run CROSS JOIN workflow_version v ON v.name = r.workflow AND v.version ="
+        " r.version WHERE a.session = ?1 AND a.n = ?2 AND NOT v.trial ON CONFLICT DO UPDATE SET"
+        " has_window = 1 WHERE ?4 AND NOT has_window",
+        row,
+    )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from grampus.domain.schedules.event_schedule import HOOK_TOPICS
 from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.apply.rows import event_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.topics.commands import DeliverEvent, PublishEvent, RecordRefusals
 from grampus.ledger.topics.events import DeliveriesRefused
@@ -39,10 +40,8 @@ def record_refusals(tx: RunTransaction, command: RecordRefusals) -> str | Refusa
     followers = "SELECT schedule FROM topic_schedule WHERE topic = ? ORDER BY schedule"
     for (schedule,) in list(tx.db.query(followers, (topic,))):
         count = command.count + _take_earlier(tx, schedule, topic, command.reason)
-        tx.db.execute(
-            "INSERT INTO event_start (schedule, event, last, count, topic, outcome, run, reason,"
-            " received, at) VALUES (?, ?, ?, ?, ?, 'refused', '', ?, ?, ?)",
-            (schedule, number, number, count, topic, command.reason, command.at, command.at),
+        event_rows.add_refused(
+            tx.db, (schedule, number, number, count, topic, command.reason, command.at, command.at)
         )
     return "recorded"
 
@@ -59,8 +58,6 @@ def _take_earlier(tx: RunTransaction, schedule: str, topic: str, reason: str) ->
         if outcome != "refused":
             break
         if cause == [topic, reason]:
-            tx.db.execute(
-                "DELETE FROM event_start WHERE schedule = ? AND event = ?", (schedule, event)
-            )
+            event_rows.delete_start(tx.db, schedule, event)
             return int(count)
     return 0

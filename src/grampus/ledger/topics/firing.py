@@ -17,8 +17,12 @@ from grampus.ledger.runs.apply.overlap import BY_OVERLAP
 from grampus.ledger.runs.apply.rows.event_rows import (
     Stage,
     advance_group,
+    count_repetition,
+    delete_start,
     first_in_group,
     runs_of_group,
+    set_group,
+    set_run,
     set_stage,
 )
 from grampus.ledger.runs.apply.rows.started_rows import record_start
@@ -53,8 +57,7 @@ def fire_in_group(tx: RunTransaction, command: FireInGroup) -> object:
     if isinstance(waiting := _find_waiting(tx, fire), Refusal):
         return waiting
     if waiting.group != command.group:
-        sql = "UPDATE event_start SET grp = ? WHERE schedule = ? AND event = ?"
-        tx.db.execute(sql, (command.group, fire.schedule, fire.event))
+        set_group(tx.db, command.group, fire.schedule, fire.event)
         advance_group(tx, fire.at, fire.schedule, waiting.group)
     return tx.apply(fire)
 
@@ -173,15 +176,7 @@ def _record(tx: RunTransaction, command: FireEvent, outcome: Outcome) -> None:
         key,
     )
     if not outcome.run and before is not None and before[1:] == (outcome.kind, outcome.reason, ""):
-        db.execute(
-            "UPDATE event_start SET last = ?, count = count + 1, at = ?"
-            " WHERE schedule = ? AND event = ?",
-            (command.event, command.at, command.schedule, before[0]),
-        )
-        db.execute("DELETE FROM event_start WHERE schedule = ? AND event = ?", key)
+        count_repetition(db, command.event, command.at, command.schedule, before[0])
+        delete_start(db, *key)
     else:
-        db.execute(
-            "UPDATE event_start SET outcome = ?, run = ?, reason = ?, at = ?"
-            " WHERE schedule = ? AND event = ?",
-            (outcome.kind, outcome.run, outcome.reason, command.at, *key),
-        )
+        set_run(db, outcome.kind, outcome.run, outcome.reason, command.at, *key)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from grampus.ledger.runs.apply.rows import event_rows
 from grampus.ledger.runs.apply.runs import MAX_DELETED_TICKS
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Retain
@@ -16,10 +17,4 @@ def update_topics(tx: RunTransaction, at: int, workflow: str) -> None:
 def forget_outcomes(tx: RunTransaction, command: Retain) -> None:
     """Deletes old outcomes of events. They are kept as long as those of ticks."""
     kept_events.expire_events(tx, command.at, command.before)
-    finished = "outcome != 'waiting' AND stage = ''"
-    tx.db.execute(
-        "DELETE FROM event_start WHERE (schedule, event) IN (SELECT schedule, event"
-        f" FROM event_start WHERE at < ? AND {finished} ORDER BY at, schedule, event"
-        " LIMIT ?)",
-        (command.before, MAX_DELETED_TICKS),
-    )
+    event_rows.delete_finished(tx.db, command.before, MAX_DELETED_TICKS)

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from grampus.ledger import meta_rows
 from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.apply.rows import event_rows
 from grampus.ledger.runs.apply.rows.event_rows import (
+    EVENT_SIZE,
     Stage,
     advance_group,
     backlog_size,
     recount,
+    set_outcome,
     set_stage,
 )
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -16,13 +20,11 @@ from grampus.ledger.runs.apply.workflows.schedules import Outcome
 from grampus.ledger.runs.events import EventsReady
 from grampus.ledger.topics.commands import MAX_SETTLED, SettleEvents
 from grampus.ledger.topics.events import TopicEventTaken
-from grampus.ledger.topics.publishing import EVENT_OVERHEAD, release_event
+from grampus.ledger.topics.publishing import release_event
 
 #: The limit for a schedule's kept events, and for its held ones. Beyond it, the oldest kept ones
 #: are dropped, while held ones go on counting towards the limit that refuses senders.
 MAX_BACKLOG_BYTES = 32 * 1024 * 1024
-_SIZE = f"length(data) + length(request) + {EVENT_OVERHEAD}"
-_SIZE_OF_ROW = f"(SELECT {_SIZE} FROM topic_event WHERE revision = event_start.event)"
 _KEPT = """
 SELECT event FROM event_start INDEXED BY event_start_kept
 WHERE schedule = ? AND stage = 'kept' AND event BETWEEN ? AND ? ORDER BY event LIMIT ?
@@ -39,11 +41,7 @@ def set_aside(tx: RunTransaction, at: int, schedule: str, event: int, outcome: O
     """Holds an event whose outcome is `waiting`, and keeps any other."""
     stage = Stage.HELD if outcome.kind == "waiting" else Stage.KEPT
     is_charged = stage is Stage.HELD and backlog_size(tx, schedule, stage) >= MAX_BACKLOG_BYTES
-    tx.db.execute(
-        f"UPDATE event_start SET outcome = ?, reason = ?, at = ?, size = {_SIZE_OF_ROW},"
-        " is_charged = is_charged AND ? WHERE schedule = ? AND event = ?",
-        (outcome.kind, outcome.reason, at, is_charged, schedule, event),
-    )
+    event_rows.set_aside(tx.db, outcome.kind, outcome.reason, at, is_charged, schedule, event)
     set_stage(tx, schedule, event, stage)
     if stage is Stage.KEPT:
         _make_room(tx, at, schedule)
@@ -113,14 +111,10 @@ def keep_waiting(tx: RunTransaction, at: int, schedule: str, reason: str) -> Non
     sql = "SELECT max(event) FROM event_start WHERE schedule = ? AND outcome = 'waiting'"
     if (newest := db.value(sql, (schedule,))) is None:
         return
-    db.execute(
-        "UPDATE event_start SET outcome = 'failed', reason = ?, at = ?, stage = 'kept',"
-        f" is_charged = 0, size = {_SIZE_OF_ROW} WHERE schedule = ? AND outcome = 'waiting'",
-        (reason, at, schedule),
-    )
+    event_rows.keep_waiting(db, reason, at, schedule)
     recount(tx, schedule)
-    size = f"SELECT coalesce(sum({_SIZE}), 0) FROM topic_event WHERE {_NO_LONGER_CHARGED}"
-    db.execute(f"UPDATE meta SET value = value - ({size}) WHERE key = 'topic_bytes'", (schedule,))
+    size = f"SELECT coalesce(sum({EVENT_SIZE}), 0) FROM topic_event WHERE {_NO_LONGER_CHARGED}"
+    meta_rows.add_to(db, "topic_bytes", -db.value(size, (schedule,)))
     db.execute(f"UPDATE topic_event SET is_charged = 0 WHERE {_NO_LONGER_CHARGED}", (schedule,))
     _alert(tx, at, schedule, newest)
 
@@ -134,11 +128,7 @@ def _drop(tx: RunTransaction, at: int, schedule: str, event: int, outcome: Outco
 def _set_outcome(tx: RunTransaction, at: int, schedule: str, event: int, outcome: Outcome) -> str:
     """Returns the event's group."""
     set_stage(tx, schedule, event, Stage.NONE)
-    group: str = tx.db.value(
-        "UPDATE event_start SET outcome = ?, reason = ?, at = ? WHERE schedule = ? AND event = ?"
-        " RETURNING grp",
-        (outcome.kind, outcome.reason, at, schedule, event),
-    )
+    group: str = set_outcome(tx.db, outcome.kind, outcome.reason, at, schedule, event)
     return group
 
 

@@ -8,10 +8,12 @@ an age, so that a wrong clock deletes nothing.
 
 from __future__ import annotations
 
+from grampus.ledger import meta_rows
 from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.apply.rows.event_rows import EVENT_OVERHEAD
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.topics.commands import PublishEvent
-from grampus.ledger.topics.publishing import EVENT_OVERHEAD, publish_event
+from grampus.ledger.topics.publishing import publish_event
 
 #: Maximum size of all stored events in bytes. Each counts EVENT_OVERHEAD more.
 MAX_LOG_BYTES = 16 * 1024 * 1024
@@ -38,6 +40,6 @@ def _delete_oldest(tx: RunTransaction, added: int) -> None:
             " RETURNING revision, length(data)"
         )
         size -= length + EVENT_OVERHEAD
-    db.execute("UPDATE meta SET value = ? WHERE key = 'topic_log_bytes'", (size,))
+    meta_rows.set_value(db, "topic_log_bytes", size)
     if gone is not None:
-        db.execute("UPDATE meta SET value = ? WHERE key = 'topic_log_gone'", (gone,))
+        meta_rows.set_value(db, "topic_log_gone", gone)

@@ -13,15 +13,18 @@ from msgspec.structs import replace
 
 from grampus.domain.schedules.event_schedule import HOOK_TOPICS
 from grampus.domain.schedules.schedule_names import name_range, schedules_of, workflow_of
+from grampus.ledger import meta_rows
 from grampus.ledger.commands import Refusal
-from grampus.ledger.runs.apply.datasets.trial_effects import event_id, record_cause
+from grampus.ledger.runs.apply.datasets.trial_effects import event_id, forget_effect, record_cause
 from grampus.ledger.runs.apply.datasets.trials import find_written, trial_of_actor
+from grampus.ledger.runs.apply.rows import event_rows
+from grampus.ledger.runs.apply.rows.event_rows import EVENT_OVERHEAD
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.topics.commands import PublishEvent
 from grampus.ledger.topics.events import TopicEventPublished
 
 #: Maximum size in bytes of all events that wait for their runs. Each counts EVENT_OVERHEAD more.
-MAX_WAITING_BYTES, EVENT_OVERHEAD = 32 * 1024 * 1024, 1024
+MAX_WAITING_BYTES = 32 * 1024 * 1024
 #: How long keys of events are stored in ms, and how many at most.
 KEY_LIFE_MS, MAX_KEYS = 86_400_000, 100_000
 #: Maximum number of old keys that one command deletes. It is more than the command adds.
@@ -67,10 +70,8 @@ def publish_event(tx: RunTransaction, command: PublishEvent) -> tuple[int, bool]
                 db.execute("INSERT INTO trial_event VALUES (?, ?)", (event, trial))
             else:
                 record_cause(tx, event_id(event), tx.actor.run)
-        db.executemany(
-            "INSERT INTO event_start (schedule, event, last, count, topic, outcome, run, reason,"
-            " received, at) VALUES (?, ?, ?, 1, ?, 'waiting', '', '', ?, ?)",
-            [(name, event, event, topic, command.at, command.at) for name in schedules],
+        event_rows.add_waiting(
+            db, [(name, event, event, topic, command.at, command.at) for name in schedules]
         )
     if command.key:
         _remember_key(tx, command, event)
@@ -103,14 +104,12 @@ def _remember_key(tx: RunTransaction, command: PublishEvent, event: int) -> None
         (command.topic, command.key),
     )
     if again is not None:
-        db.execute("UPDATE meta SET value = value - 1 WHERE key = 'topic_keys'")
+        meta_rows.add_to(db, "topic_keys", -1)
     db.execute(
         "INSERT INTO topic_key (topic, key, event, at) VALUES (?, ?, ?, ?)",
         (command.topic, command.key, event, command.at),
     )
-    keys: int = db.value(
-        "UPDATE meta SET value = value + 1 WHERE key = 'topic_keys' RETURNING value"
-    )
+    keys: int = meta_rows.add_to(db, "topic_keys", 1)
     old = list(
         db.query(
             "SELECT topic, key FROM topic_key WHERE at < ? ORDER BY at, topic, key LIMIT ?",
@@ -118,14 +117,12 @@ def _remember_key(tx: RunTransaction, command: PublishEvent, event: int) -> None
         )
     )
     db.executemany("DELETE FROM topic_key WHERE topic = ? AND key = ?", old)
-    db.execute("UPDATE meta SET value = value - ? WHERE key = 'topic_keys'", (len(old),))
+    meta_rows.add_to(db, "topic_keys", -len(old))
 
 
 def _count_bytes(tx: RunTransaction, change: int) -> int:
     """Adds `change` to the size of all waiting events in bytes, and returns the sum."""
-    size: int = tx.db.value(
-        "UPDATE meta SET value = value + ? WHERE key = 'topic_bytes' RETURNING value", (change,)
-    )
+    size: int = meta_rows.add_to(tx.db, "topic_bytes", change)
     return size
 
 
@@ -147,7 +144,7 @@ def release_event(tx: RunTransaction, event: int) -> None:
 
 def _forget_trial(tx: RunTransaction, event: int) -> None:
     tx.db.execute("DELETE FROM trial_event WHERE event = ?", (event,))
-    tx.db.execute("DELETE FROM trial_effect WHERE id = ?", (event_id(event),))
+    forget_effect(tx.db, event_id(event))
 
 
 def follow_topics(

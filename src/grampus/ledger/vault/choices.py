@@ -8,19 +8,12 @@ when it is deleted, so whoever takes it next gets nothing.
 
 from __future__ import annotations
 
+from grampus.ledger.notes import marks
+from grampus.ledger.runs.apply.rows import workflow_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.vault.apply import delete_item, put_item
 from grampus.ledger.vault.commands import DeleteItem, PutForAll
-
-_MARK_WORKFLOWS = """
-UPDATE workflow SET is_earlier = 1 WHERE NOT deleted AND name NOT GLOB 'grampus.*'
-"""
-_MARK_NOTEBOOKS = "UPDATE note SET is_earlier = 1 WHERE deleted IS NULL AND kind = 'notebook'"
-_MARK_RUNS = """
-UPDATE run SET is_earlier = 1 WHERE state IN ('QUEUED', 'RUNNING', 'PAUSED', 'CANCELLING')
-"""
-_OF_OTHER_WORKFLOWS = "AND workflow NOT IN (SELECT name FROM workflow WHERE is_earlier)"
 
 
 def put_for_all(tx: RunTransaction, command: PutForAll) -> bool | Refusal:
@@ -40,13 +33,12 @@ def delete_with_choice(tx: RunTransaction, command: DeleteItem) -> str | Refusal
 def mark_earlier(tx: RunTransaction) -> None:
     """Marks what exists when the first user or group arrives. Jobs and trials have no published
     workflow, so they can finish, but their names get nothing."""
-    tx.db.execute(_MARK_WORKFLOWS)
-    tx.db.execute(_MARK_RUNS + _OF_OTHER_WORKFLOWS)
-    tx.db.execute(_MARK_NOTEBOOKS)
+    workflow_rows.mark_all_earlier(tx.db)
+    workflow_rows.mark_other_runs_earlier(tx.db)
+    marks.mark_notebooks_earlier(tx.db)
 
 
 def unmark_deleted(tx: RunTransaction, name: str) -> None:
     """A renamed workflow can have unfinished runs under its old name. They keep the mark."""
-    sql = "UPDATE workflow SET is_earlier = 0 WHERE name = ? AND is_earlier RETURNING 1"
-    if tx.db.one(sql, (name,)):
-        tx.db.execute(f"{_MARK_RUNS} AND workflow = ?", (name,))
+    if workflow_rows.unmark_earlier(tx.db, name):
+        workflow_rows.mark_runs_earlier(tx.db, name)

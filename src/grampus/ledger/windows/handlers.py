@@ -11,11 +11,12 @@ from grampus.ledger.backfills.ticks import tick_results
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dates.commands import AcceptTicks
 from grampus.ledger.following.commands import FireFollower
+from grampus.ledger.runs.apply.rows import run_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import FireTick
 from grampus.ledger.runs.date_commands import FireDate
 from grampus.ledger.runs.events import RunSubmitted
-from grampus.ledger.tick_windows import rows
+from grampus.ledger.tick_windows import rows, succession
 from grampus.ledger.windows.commands import (
     AcceptWindows,
     FireBackfillWindow,
@@ -23,13 +24,6 @@ from grampus.ledger.windows.commands import (
     NoteTickRead,
     WithWindows,
 )
-
-_NOTE_READ = """
-INSERT INTO tick_reader SELECT r.workflow, ?3, ?4 FROM attempt a CROSS JOIN run r ON r.id = a.run
-CROSS JOIN workflow_version v ON v.name = r.workflow AND v.version = r.version
-WHERE a.session = ?1 AND a.n = ?2 AND NOT v.trial
-ON CONFLICT DO UPDATE SET has_window = 1 WHERE ?4 AND NOT has_window
-"""
 
 
 def apply_with_windows(tx: RunTransaction, command: WithWindows) -> object:
@@ -47,11 +41,8 @@ def apply_with_windows(tx: RunTransaction, command: WithWindows) -> object:
         elif isinstance(command.command, FireFollower):
             key = (command.command.run, None)  # The run has another id if this one was taken.
         if (window := windows.get(key)) is not None:
-            tx.db.execute(
-                "INSERT INTO run_window (run, tz, start, schedule) VALUES (?, ?, ?, ?)",
-                (event.run, window.tz, window.start, window.schedule),
-            )
-            tx.db.execute("UPDATE run SET tick = ? WHERE id = ?", (window.end, event.run))
+            run_rows.add_window(tx.db, event.run, window.tz, window.start, window.schedule)
+            run_rows.set_tick(tx.db, window.end, event.run)
     return answer
 
 
@@ -69,9 +60,8 @@ def apply_in_window(tx: RunTransaction, kind: type, command: object, window: Win
     tx.new_window = None
     for event in tx.batch.events[before:]:
         if isinstance(event, RunSubmitted) and event.tick == window.end:
-            tx.db.execute(  # A repair already has the window of the run that it continues.
-                "INSERT OR IGNORE INTO run_window (run, tz, start, schedule) VALUES (?, ?, ?, ?)",
-                (event.run, window.tz, window.start, window.schedule),
+            run_rows.add_window_if_missing(
+                tx.db, event.run, window.tz, window.start, window.schedule
             )
     return answer
 
@@ -90,4 +80,6 @@ def accept_windows(tx: RunTransaction, command: AcceptWindows) -> object:
 
 
 def note_tick_read(tx: RunTransaction, command: NoteTickRead) -> None:
-    tx.db.execute(_NOTE_READ, (command.session, command.n, int(Grain.EXACT), command.has_window))
+    succession.note_reader(
+        tx.db, (command.session, command.n, int(Grain.EXACT), command.has_window)
+    )

@@ -4,6 +4,8 @@ when the key with its address is deleted.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from grampus.domain.model_obstacles import UNSERVABLE
 from grampus.domain.run import AttemptState, RunState, TaskState
 from grampus.ledger.runs.apply.progress import fail_downstream, finish_run_if_done
@@ -13,6 +15,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, ReportAttempt
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.retries import crash_delay
+from grampus.storage.sqlite import Database, Value
 
 #: An endpoint that answered for this time is steady, so its earlier crashes no longer count.
 STEADY_MS = 600_000
@@ -161,3 +164,27 @@ def _forget(tx: RunTransaction, command: ReportAttempt, ended_at: int) -> tuple[
     tx.db.execute("DELETE FROM endpoint WHERE session = ? AND n = ?", (session, n))
     ready, has_answered, since = known
     return True, bool(has_answered), bool(ready) and ended_at - since >= STEADY_MS
+
+
+def put_endpoint(db: Database, row: Sequence[Value]) -> None:
+    db.execute(
+        "INSERT INTO endpoint (session, n, run, change, ready, has_answered, port, relay,"
+        " reason, since, key) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, NULL) ON CONFLICT (session,"
+        " n) DO UPDATE SET change = excluded.change, ready = excluded.ready, port ="
+        " excluded.port, has_answered = max(has_answered, excluded.ready), relay ="
+        " excluded.relay, reason = excluded.reason, since = excluded.since",
+        row,
+    )
+
+
+def set_key(db: Database, key: bytes, session: int, n: int) -> None:
+    db.execute("UPDATE endpoint SET key = ? WHERE session = ? AND n = ?", (key, session, n))
+
+
+def trim_changes(db: Database, run: str, offset: int) -> None:
+    db.execute(
+        "DELETE FROM event WHERE run = ? AND kind = 'endpoint.changed' AND revision <= (SELECT"
+        " revision FROM event WHERE run = ? AND kind = 'endpoint.changed' ORDER BY revision DESC"
+        " LIMIT 1 OFFSET ?)",
+        (run, run, offset),
+    )

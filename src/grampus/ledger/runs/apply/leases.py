@@ -6,6 +6,7 @@ from grampus.domain.cluster.lease import FENCED, KEEP, MAX_GROWN_LEASE_MS
 from grampus.domain.run import AttemptState
 from grampus.domain.training.gangs import declared_lease
 from grampus.domain.workflow import Task
+from grampus.ledger import meta_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import GrantLeases, Refusal, ReportAttempt
 from grampus.ledger.runs.events import LeaseGranted
@@ -38,7 +39,7 @@ def grant_leases(tx: RunTransaction, command: GrantLeases) -> int | Refusal:
 
 
 def record_leadership(tx: RunTransaction, at: int) -> None:
-    tx.db.execute("INSERT OR REPLACE INTO meta (key, value) VALUES ('epoch_at', ?)", (at,))
+    meta_rows.set_value(tx.db, "epoch_at", at)
 
 
 def is_lost_without_leader(tx: RunTransaction, command: ReportAttempt) -> bool:

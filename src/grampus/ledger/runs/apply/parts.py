@@ -10,6 +10,7 @@ from grampus.ledger.runs.apply import runs
 from grampus.ledger.runs.apply.control import planned_tick
 from grampus.ledger.runs.apply.progress import check_queue
 from grampus.ledger.runs.apply.reruns.starting import prepare_rerun
+from grampus.ledger.runs.apply.rows import run_rows
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.trials import is_trial, submit_trial
@@ -73,11 +74,7 @@ def submit_trial_part(tx: RunTransaction, command: SubmitTrialPart) -> str | Ref
     """Creates a trial that begins with the task that the command names."""
     answer = submit_trial(tx, command, partial(_plan_part, tx, command))
     if answer == "created":
-        tx.db.execute(
-            "INSERT INTO run_window (run, tz, start, schedule)"
-            " SELECT ?, tz, start, schedule FROM run_window WHERE run = ?",
-            (command.run, command.source),
-        )
+        run_rows.copy_window(tx.db, command.run, command.source)
     return answer
 
 

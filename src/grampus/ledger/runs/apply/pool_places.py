@@ -9,6 +9,7 @@ from grampus.domain.workflow import PoolClaim, Task
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
+from grampus.storage.sqlite import Database, Value
 
 
 def take_places(tx: RunTransaction, claims: Iterable[PoolClaim]) -> Refusal | None:
@@ -51,3 +52,20 @@ def describe_batch(pool: str) -> str:
         f"the rate of pool {pool} would count a whole batch as one start, so the elements would"
         " exceed it. Remove `batch`"
     )
+
+
+def put_pool(db: Database, name: str, places: int, at: int, author: str) -> None:
+    db.execute(
+        "INSERT INTO pool (name, places, used, changed, author) VALUES (?, ?, 0, ?, ?) ON"
+        " CONFLICT (name) DO UPDATE SET places = excluded.places, changed = excluded.changed,"
+        " author = excluded.author",
+        (name, places, at, author),
+    )
+
+
+def set_rate(db: Database, rate: Value, name: str) -> None:
+    db.execute("UPDATE pool SET rate = ? WHERE name = ?", (rate, name))
+
+
+def delete_pool(db: Database, name: str) -> None:
+    db.execute("DELETE FROM pool WHERE name = ?", (name,))

@@ -17,6 +17,7 @@ from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.run_warnings import within_limits
 from grampus.domain.schedules.schedule_names import is_named
 from grampus.ids import next_run_id
+from grampus.ledger import meta_rows
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.datasets.attempts import inherit_versions
 from grampus.ledger.runs.apply.datasets.handing_on import order_new_run
@@ -182,7 +183,7 @@ def create_run(
 def _insert(tx: RunTransaction, command: SubmitRun, graph: Graph, reason: str, alone: int) -> None:
     """Inserts the rows of the run and its tasks. The run is QUEUED."""
     db = tx.db
-    seq: int = db.value("UPDATE meta SET value = value + 1 WHERE key = 'run_seq' RETURNING value")
+    seq: int = meta_rows.add_to(db, "run_seq", 1)
     tasks = len(graph.tasks)
     db.execute(
         "INSERT INTO run (id, seq, workflow, version, state, reason, params, request, priority,"

@@ -10,6 +10,7 @@ from msgspec import UNSET, UnsetType
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.cluster.site import is_other_device, is_same_hardware, is_upgraded
 from grampus.domain.run import AttemptState
+from grampus.ledger import meta_rows
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.leases import record_leadership
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -307,7 +308,7 @@ def begin_leadership(tx: RunTransaction, command: BeginLeadership) -> int | Refu
     if command.term != tx.term:
         reason = f"{command.node} led in term {command.term}, this is term {tx.term}"
         return Refusal("stale-epoch", reason)
-    tx.db.execute("UPDATE meta SET value = ? WHERE key = 'epoch'", (tx.index,))
+    meta_rows.set_value(tx.db, "epoch", tx.index)
     record_leadership(tx, command.at)
     tx.emit(LeadershipBegan, at=command.at, epoch=tx.index, node=command.node)
     return tx.index

@@ -7,8 +7,10 @@ too, and a retry by somebody else removes the mark.
 
 from __future__ import annotations
 
+from grampus.ids import BACKFILL_PREFIX
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_rows import trial_behind, trial_of
+from grampus.storage.sqlite import Database
 
 
 def event_id(event: int) -> str:
@@ -31,3 +33,14 @@ def record_retry(tx: RunTransaction, run: str, by: str, is_owned: bool) -> None:
     owner = tx.db.value("SELECT owner FROM origin WHERE run = ?", (run,))
     sender = tx.actor.run if tx.actor is not None else ""
     record_cause(tx, run, owner if owner and (is_owned or by == owner) else sender)
+
+
+def forget_deleted_backfills(db: Database) -> None:
+    db.execute(
+        f"DELETE FROM trial_effect WHERE id GLOB '{BACKFILL_PREFIX}*' AND NOT EXISTS (SELECT 1"
+        " FROM backfill b WHERE b.id = trial_effect.id)"
+    )
+
+
+def forget_effect(db: Database, id: str) -> None:
+    db.execute("DELETE FROM trial_effect WHERE id = ?", (id,))

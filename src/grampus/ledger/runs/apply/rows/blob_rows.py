@@ -5,9 +5,10 @@ The servers repair and back up a blob for as long as it has a reference, and del
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.storage.sqlite import Database, Value
 
 
 def add_blob_refs(tx: RunTransaction, run: str, name: str, hashes: Iterable[str]) -> None:
@@ -24,3 +25,31 @@ def drop_blob_refs_of_run(tx: RunTransaction, run: str) -> None:
 def release(tx: RunTransaction, at: int, hash: str) -> None:
     """Lets the servers remove a blob soon, unless something refers to it by then."""
     tx.db.execute("INSERT OR REPLACE INTO note_released (hash, at) VALUES (?, ?)", (hash, at))
+
+
+def add_refs(db: Database, rows: Iterable[Sequence[Value]]) -> None:
+    db.executemany("INSERT OR IGNORE INTO blob_ref (hash, owner) VALUES (?, ?)", rows)
+
+
+def drop_ref(db: Database, owner: str, hash: str) -> None:
+    db.execute("DELETE FROM blob_ref WHERE owner = ? AND hash = ?", (owner, hash))
+
+
+def drop_refs(db: Database, owner: str) -> None:
+    db.execute("DELETE FROM blob_ref WHERE owner = ?", (owner,))
+
+
+def drop_refs_from_to(db: Database, low: str, high: str) -> None:
+    db.execute("DELETE FROM blob_ref WHERE owner BETWEEN ? AND ?", (low, high))
+
+
+def drop_refs_between(db: Database, low: str, high: str) -> None:
+    db.execute("DELETE FROM blob_ref WHERE owner > ? AND owner < ?", (low, high))
+
+
+def delete_released(db: Database, before: int, limit: int) -> None:
+    db.execute(
+        "DELETE FROM note_released WHERE hash IN (SELECT hash FROM note_released WHERE at < ?"
+        " ORDER BY at, hash LIMIT ?)",
+        (before, limit),
+    )

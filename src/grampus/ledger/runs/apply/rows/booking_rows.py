@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 
 from grampus.domain.flow.elements import element_index
 from grampus.domain.training.booking import Restart
 from grampus.domain.training.checkpoint_paths import CheckpointPaths
 from grampus.ledger.runs.apply.rows.task_ranges import IN_RANGE, ranges_of
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.storage.sqlite import Database
+from grampus.storage.sqlite import Database, Value
 
 
 def read_restart(db: Database, run: str, index: int) -> Restart | None:
@@ -84,4 +84,20 @@ def copy_files(tx: RunTransaction, source: tuple[str, int], run: str, index: int
         " coalesce((SELECT attempt FROM element WHERE run = ?3 AND idx = o.task), 0)"
         " ORDER BY task",
         (run, element_index(index, 0) - first, source[0], first, end),
+    )
+
+
+def add_booking(db: Database, row: Sequence[Value]) -> None:
+    db.execute(
+        "INSERT INTO booking (session, n, memory, gpus, share, priority, since) VALUES (?, ?, ?,"
+        " ?, ?, ?, ?)",
+        row,
+    )
+
+
+def put_restart(db: Database, row: Sequence[Value]) -> None:
+    db.execute(
+        "INSERT INTO restart (run, idx, since, memory, folder, checkpoints, members) VALUES (?,"
+        " ?, ?, 0, ?, ?, ?) ON CONFLICT DO UPDATE SET members = excluded.members",
+        row,
     )

@@ -6,6 +6,7 @@ of runs, so a stuck group costs the other groups nothing.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from enum import StrEnum
 
 import msgspec
@@ -16,6 +17,13 @@ from grampus.domain.large_params import (
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.runs.events import EventsReady
+from grampus.storage.sqlite import Database, Value
+
+#: What a stored event counts for besides its data, in bytes.
+EVENT_OVERHEAD = 1024
+#: SQL for the size of a row of `topic_event`.
+EVENT_SIZE = f"length(data) + length(request) + {EVENT_OVERHEAD}"
+_SIZE_OF_ROW = f"(SELECT {EVENT_SIZE} FROM topic_event WHERE revision = event_start.event)"
 
 
 class Stage(StrEnum):
@@ -101,3 +109,95 @@ def keep_large_params(tx: RunTransaction, submit: SubmitRun, owner: str, *, of_e
             is_known = is_known or tx.db.one(sql, (owner, blob, size))
             row = submit.run, name, submit.workflow, blob if is_known else None, size
             tx.db.execute("INSERT INTO large_param VALUES (?, ?, ?, ?, ?)", row)
+
+
+def add_waiting(db: Database, rows: Iterable[Sequence[Value]]) -> None:
+    db.executemany(
+        "INSERT INTO event_start (schedule, event, last, count, topic, outcome, run, reason,"
+        " received, at) VALUES (?, ?, ?, 1, ?, 'waiting', '', '', ?, ?)",
+        rows,
+    )
+
+
+def add_refused(db: Database, row: Sequence[Value]) -> None:
+    db.execute(
+        "INSERT INTO event_start (schedule, event, last, count, topic, outcome, run, reason,"
+        " received, at) VALUES (?, ?, ?, ?, ?, 'refused', '', ?, ?, ?)",
+        row,
+    )
+
+
+def delete_start(db: Database, schedule: str, event: int) -> None:
+    db.execute("DELETE FROM event_start WHERE schedule = ? AND event = ?", (schedule, event))
+
+
+def set_group(db: Database, group: str, schedule: str, event: int) -> None:
+    db.execute(
+        "UPDATE event_start SET grp = ? WHERE schedule = ? AND event = ?", (group, schedule, event)
+    )
+
+
+def count_repetition(db: Database, last: int, at: int, schedule: str, event: int) -> None:
+    db.execute(
+        "UPDATE event_start SET last = ?, count = count + 1, at = ? WHERE schedule = ? AND event"
+        " = ?",
+        (last, at, schedule, event),
+    )
+
+
+def set_run(
+    db: Database, outcome: str, run: str, reason: str, at: int, schedule: str, event: int
+) -> None:
+    db.execute(
+        "UPDATE event_start SET outcome = ?, run = ?, reason = ?, at = ? WHERE schedule = ? AND"
+        " event = ?",
+        (outcome, run, reason, at, schedule, event),
+    )
+
+
+def delete_finished(db: Database, before: int, limit: int) -> None:
+    db.execute(
+        "DELETE FROM event_start WHERE (schedule, event) IN (SELECT schedule, event FROM"
+        " event_start WHERE at < ? AND outcome != 'waiting' AND stage = '' ORDER BY at, schedule,"
+        " event LIMIT ?)",
+        (before, limit),
+    )
+
+
+def set_aside(
+    db: Database, outcome: str, reason: str, at: int, is_charged: bool, schedule: str, event: int
+) -> None:
+    db.execute(
+        f"UPDATE event_start SET outcome = ?, reason = ?, at = ?, size = {_SIZE_OF_ROW},"
+        " is_charged = is_charged AND ? WHERE schedule = ? AND event = ?",
+        (outcome, reason, at, is_charged, schedule, event),
+    )
+
+
+def keep_waiting(db: Database, reason: str, at: int, schedule: str) -> None:
+    db.execute(
+        "UPDATE event_start SET outcome = 'failed', reason = ?, at = ?, stage = 'kept',"
+        f" is_charged = 0, size = {_SIZE_OF_ROW} WHERE schedule = ? AND outcome = 'waiting'",
+        (reason, at, schedule),
+    )
+
+
+def set_outcome(db: Database, outcome: str, reason: str, at: int, schedule: str, event: int) -> str:
+    found: str = db.value(
+        "UPDATE event_start SET outcome = ?, reason = ?, at = ? WHERE schedule = ? AND event = ?"
+        " RETURNING grp",
+        (outcome, reason, at, schedule, event),
+    )
+    return found
+
+
+def move_starts(db: Database, former: str, schedule: str) -> None:
+    db.execute(
+        "UPDATE OR IGNORE event_start SET schedule = ?2 WHERE schedule = ?1 AND topic = (SELECT"
+        " topic FROM topic_schedule WHERE schedule = ?2)",
+        (former, schedule),
+    )
+
+
+def move_groups(db: Database, schedule: str, former: str) -> None:
+    db.execute("UPDATE event_group_run SET schedule = ? WHERE schedule = ?", (schedule, former))

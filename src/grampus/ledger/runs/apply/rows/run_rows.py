@@ -6,7 +6,7 @@ Every function leaves the counters correct: `run.remaining` is the number of unf
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
 from msgspec import UNSET, UnsetType
@@ -26,6 +26,7 @@ from grampus.ledger.runs.events import TaskBegun, TaskFinished, TaskReady
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.retries import longest_wait
 from grampus.ledger.runs.transitions import run_step, task_step
+from grampus.storage.sqlite import Database, Value
 
 
 class RunRow(NamedTuple):
@@ -247,3 +248,66 @@ def unstarted_tasks(tx: RunTransaction, run: str) -> dict[int, TaskState]:
         (run,),
     )
     return {index: TaskState(state) for index, state in rows}
+
+
+def set_expiry(db: Database, expires: int, run: str) -> None:
+    db.execute("UPDATE run SET expires = ? WHERE id = ?", (expires, run))
+
+
+def open_all_retried(db: Database) -> None:
+    db.execute("UPDATE run SET open_rounds = round WHERE round > 1")
+
+
+def open_rounds(db: Database, run: str) -> None:
+    db.execute("UPDATE run SET open_rounds = round WHERE id = ?", (run,))
+
+
+def set_tick(db: Database, tick: int, run: str) -> None:
+    db.execute("UPDATE run SET tick = ? WHERE id = ?", (tick, run))
+
+
+def fail_elements(db: Database, rows: Iterable[Sequence[Value]]) -> None:
+    db.executemany(
+        "UPDATE element SET state = 'FAILED', reason = ? WHERE run = ? AND idx = ?", rows
+    )
+
+
+def clear_failures(db: Database, run: str, index: int) -> None:
+    db.execute("UPDATE task_run SET failures = 0 WHERE run = ? AND idx = ?", (run, index))
+
+
+def delete_run_tick(db: Database, run: str) -> None:
+    db.execute("DELETE FROM run_tick WHERE run = ?", (run,))
+
+
+def add_run_tick(
+    db: Database, run: str, workflow: str, tick: int, schedule: str, backfill: str
+) -> None:
+    db.execute(
+        "INSERT INTO run_tick (run, workflow, tick, schedule, backfill) VALUES (?, ?, ?, ?, ?)",
+        (run, workflow, tick, schedule, backfill),
+    )
+
+
+def add_window(db: Database, run: str, tz: str, start: int | None, schedule: str) -> None:
+    db.execute(
+        "INSERT INTO run_window (run, tz, start, schedule) VALUES (?, ?, ?, ?)",
+        (run, tz, start, schedule),
+    )
+
+
+def add_window_if_missing(
+    db: Database, run: str, tz: str, start: int | None, schedule: str
+) -> None:
+    db.execute(
+        "INSERT OR IGNORE INTO run_window (run, tz, start, schedule) VALUES (?, ?, ?, ?)",
+        (run, tz, start, schedule),
+    )
+
+
+def copy_window(db: Database, run: str, source: str) -> None:
+    db.execute(
+        "INSERT INTO run_window (run, tz, start, schedule) SELECT ?, tz, start, schedule FROM"
+        " run_window WHERE run = ?",
+        (run, source),
+    )
