@@ -51,6 +51,7 @@ format: $(DEV)
 lint: style
 	@$(BIN)/python scripts/check_hooks.py
 	@$(BIN)/python scripts/check_versions.py
+	@$(BIN)/python scripts/check_table_owners.py
 	@$(BIN)/lint-imports --no-cache
 	@$(BIN)/mypy
 
@@ -69,7 +70,6 @@ test-all:
 generate: console
 	@$(BIN)/python -m tests.promises.surface
 	@$(BIN)/python -m docs.generate
-	@$(PYTEST) -q tests/scenarios/ledger --rewrite
 
 # It starts from scratch, because an incremental build would not check the links of unchanged pages.
 ## build the documentation site into build/docs; a broken link fails the build
