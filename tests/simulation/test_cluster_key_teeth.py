@@ -192,7 +192,8 @@ def begins_with_the_first_version_at_each_start(patch: Patch) -> None:
 
     def forgetful(self: Ledger, *args: Any, **named: Any) -> None:
         opened(self, *args, **named)
-        self._dispatcher = Dispatcher(versions.OLDEST_APPLIED, self._decoder)
+        self._version = versions.OLDEST_APPLIED
+        self._dispatcher = Dispatcher(self._version, self._decoder)
 
     patch.setattr(Ledger, "__init__", forgetful)
 
