@@ -761,7 +761,7 @@ CREATE TABLE dataset_version (
     version INTEGER NOT NULL,          -- The number of the version.
     base INTEGER NOT NULL,             -- The latest version when it was added, or 0.
     at INTEGER NOT NULL,               -- When it was added.
-    keep INTEGER,                      -- How long it is kept, or NULL.
+    keep INTEGER,                      -- Its writer's `keep`; NULL for the default.
     added INTEGER NOT NULL,            -- Its new bytes.
     run TEXT NOT NULL,                 -- The run that wrote or put it, or ''.
     workflow TEXT NOT NULL,            -- That run's workflow.
