@@ -1,9 +1,9 @@
 """The stories of apply version 15: repairs, dates that queue, files of projects, and choices."""
 
+from grampus.domain.schedules.tick_rules import with_tick_rules  # Only the release has it.
 from msgspec.structs import replace
 
 from grampus.domain.access.roles import Grant, Role
-from grampus.domain.schedules.tick_rules import with_tick_rules
 from grampus.domain.schedules.window import Window
 from grampus.ledger.access.commands import AddPerson
 from grampus.ledger.backfills.repair_commands import BeginRepair, Scope
