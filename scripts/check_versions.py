@@ -9,7 +9,7 @@ from grampus.ledger.versions import OLDEST_APPLIED
 
 SOURCE = Path(__file__).parents[1] / "src" / "grampus"
 #: These may know earlier releases.
-ALLOWED = ("ledger/migrations/", "domain/definition/feature_versions.py")
+ALLOWED = ("ledger/migrations/",)
 #: These count something else than apply versions.
 UNRELATED = {"PROTOCOL_VERSION", "FORMAT_VERSION", "RESULTS_VERSION"}
 

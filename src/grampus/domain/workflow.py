@@ -881,7 +881,7 @@ def read_workflow(content: bytes) -> Workflow:
     try:
         return _DECODER.decode(content)
     except msgspec.ValidationError:
-        from grampus.domain.definition.previous_release import without_marks
+        from grampus.domain.previous_release import without_marks
 
         return msgspec.convert(without_marks(msgspec.json.decode(content, type=dict)), Workflow)
 
@@ -891,7 +891,7 @@ def read_task(spec: bytes) -> Task:
     try:
         return _TASK_DECODER.decode(spec)
     except msgspec.ValidationError:
-        from grampus.domain.definition.previous_release import task_without_marks
+        from grampus.domain.previous_release import task_without_marks
 
         return msgspec.convert(task_without_marks(msgspec.json.decode(spec)), Task)
 

@@ -1,6 +1,9 @@
 """What the newest apply version changes. While a cluster can still be at the one before it, code
 compares the version of its ledger with these names."""
 
+#: The version of the previous release. Only `migrations/` knows the ones before it.
+OLDEST_APPLIED = 15
+
 CONVERTED_VERSION = 16  # Stored definitions have no marks of their age, and some are held.
 AFTER_ALERT_VERSION = 16  # A task whose run an alert has started can send any command.
 

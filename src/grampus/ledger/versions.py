@@ -9,10 +9,9 @@ new column belongs to the next version (`apply_versions.py`), which keeps all ot
 
 from __future__ import annotations
 
+from grampus.ledger.apply_versions import OLDEST_APPLIED as OLDEST_APPLIED
 from grampus.ledger.dispatch.dispatcher import command_types as command_types
 
-#: The version of the previous release. Only `migrations/` knows the ones before it.
-OLDEST_APPLIED = 15
 #: The newest version that is released. Handlers and scripts of a later one may still change.
 RELEASED = 15
 #: The newest version that this program knows.

@@ -12,7 +12,7 @@ from grampus.datasets import compression
 from grampus.datasets.blobs import Damaged
 from grampus.datasets.restore import read_file
 from grampus.domain.datasets.formats import FIRST_FORMAT_MARK
-from grampus.ledger.previous_release.dataset_formats import has_new_format
+from grampus.ledger.runs.previous_release.dataset_formats import has_new_format
 from grampus.sdk.datasets.moved_tables import check_download, check_upload
 from grampus.storage.sqlite import Database
 from tests.support.samples.dataset_folders import CHUNK, MIB, Shelf, noise, patch, picture, write

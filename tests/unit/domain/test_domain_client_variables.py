@@ -7,7 +7,7 @@ import pytest
 from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.validation.workflow import check_workflow
 from grampus.domain.workflow import Shell, Task, Workflow
-from grampus.ledger.previous_release.worker_needs import needed_for_task
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 
 
 def with_variable(name):

@@ -12,7 +12,7 @@ from grampus.domain.templates.expressions.expression_checks import check
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import evaluate, render, tick_scope
 from grampus.domain.workflow import Python, Task
-from grampus.ledger.previous_release.worker_needs import needed_for_task
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 
 PARIS = ZoneInfo("Europe/Paris")
 

@@ -5,7 +5,7 @@ import pytest
 from grampus.domain.resources.booking import is_booked
 from grampus.domain.validation.resources import MAX_DURATION_MS, check_resources, needs_own_process
 from grampus.domain.workflow import Resources, Shell, Task
-from grampus.ledger.previous_release.worker_needs import needed_for_task
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.sdk.loading.yaml.dump import dump
 from grampus.sdk.loading.yaml.file import read_yaml
 

@@ -4,10 +4,10 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from grampus.api.definitions.dropped_options import describe_dropped_options
 from grampus.api.definitions.schedule_changes import describe_schedule_changes
-from grampus.domain.definition.dropped_options import describe_dropped_options
-from grampus.domain.definition.previous_release import with_marks
 from grampus.domain.health.work_rules import judge_held
+from grampus.domain.previous_release import with_marks
 from grampus.domain.workflow import (
     RESULT_CALL,
     Airflow,

@@ -23,9 +23,9 @@ from grampus.ledger.airflow.commands import DeclareEnding
 from grampus.ledger.airflow.queries import find_runs, read_position, read_states, read_xcoms
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.pools.commands import SetPool
-from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.ledger.runs import commands as c
 from grampus.ledger.runs.flow_commands import CancelTask, CollectMap, SetTask, SubmitPart
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.scheduler.core.waiting_reasons.explain import explain
 from tests.support.worlds.world import World
 

@@ -14,9 +14,9 @@ from grampus.domain.cache.entries import (
 from grampus.domain.cache.keys import key_of, key_parts
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.cache.queries import read_entries
-from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.ledger.run_warnings.commands import AnnotateAttempt
 from grampus.ledger.runs.commands import DeleteRun
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.sdk.loading.load import load
 from grampus.sdk.loading.yaml.dump import dump
 from tests.support.worlds.runs_book import Book

@@ -13,10 +13,10 @@ from grampus.ledger.access.commands import GrantRole
 from grampus.ledger.isolation.queries import team_of_run
 from grampus.ledger.outputs.commands import SubmitExport
 from grampus.ledger.outputs.exports import MAX_ACTIVE, export_inputs, find_export
-from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.ledger.quotas.owners import read_owner
 from grampus.ledger.reservations.commands import ReserveGroups
 from grampus.ledger.runs.commands import ApplyWorkflow, SubmitRun, pack_definition
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.scheduler.workers.package_pins import read_scope
 from tests.unit.ledger.test_ledger_access import Team
 

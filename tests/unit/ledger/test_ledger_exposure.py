@@ -5,7 +5,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from grampus.domain.definition.dropped_options import describe_dropped_options
+from grampus.api.definitions.dropped_options import describe_dropped_options
 from grampus.domain.service import EXPOSED, WORKBENCH, ReplicaState
 from grampus.domain.workflow import Endpoint, Shell, StepwiseUpdate
 from grampus.ledger.commands import RaiseVersion

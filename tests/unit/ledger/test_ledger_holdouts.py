@@ -10,9 +10,9 @@ from grampus.ledger.holdouts.commands import RecordScore, SubmitHoldoutRun
 from grampus.ledger.holdouts.queries import choose_group, list_waiting, read_holdout_note
 from grampus.ledger.isolation.queries import team_of_run
 from grampus.ledger.models.commands import AddVersionWithHoldout
-from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.ledger.reservations.commands import ReserveGroups
 from grampus.ledger.runs.commands import pack_definition
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.ledger.services.queries.preflights import list_preflights
 from tests.support.worlds.model_services_book import ModelServices
 from tests.unit.ledger.test_ledger_access import Team

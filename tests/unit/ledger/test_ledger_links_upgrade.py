@@ -8,9 +8,9 @@ from grampus.api.reruns.dependents import dependents_of_run
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.workflow import Shell, StartWorkflow, Task
 from grampus.errors import Refused
+from grampus.ledger.earlier_links import filling
 from grampus.ledger.links.queries import require_links
 from grampus.ledger.links.unknown_dates import count_unknown
-from grampus.ledger.migrations import earlier_links
 from grampus.ledger.runs.commands import DeleteRun, RetryRun
 from grampus.scheduler.starts import link_driver
 from tests.support.worlds.dates_world import Dates, tick
@@ -156,7 +156,7 @@ def balance(world):
 
 
 def test_retained_runs_get_their_links_in_several_commands(balance, monkeypatch):
-    monkeypatch.setattr(earlier_links, "MAX_RUNS", 2)
+    monkeypatch.setattr(filling, "MAX_RUNS", 2)
     balance.add("mail", following("balance", per="day"))
     balance.run("balance", *DAYS)
     balance.do(DeleteRun(balance.now, balance.of("balance")[0].id))

@@ -9,10 +9,10 @@ from grampus.domain.run import TaskState
 from grampus.domain.validation.workflow import check_workflow
 from grampus.domain.workflow import Length, Workflow
 from grampus.ledger.airflow.queries import read_states
-from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.ledger.runs import commands as c
 from grampus.ledger.runs.apply import mapped_groups, maps
 from grampus.ledger.runs.flow_commands import CancelTask, CollectMap, FillMap, SetTask, SubmitPart
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.scheduler.core.waiting_reasons.explain import explain
 from tests.unit.ledger.test_ledger_airflow import Dag, task
 

@@ -12,7 +12,6 @@ from grampus.domain.reruns.selection import Selection
 from grampus.domain.validation.workflow import finish
 from grampus.domain.workflow import Param, Python, Schedule, StartWorkflow, Task, Wait, Workflow
 from grampus.errors import UsageError
-from grampus.ledger.previous_release.worker_needs import needed_for_task
 from grampus.ledger.runs.commands import (
     DeleteWorkflow,
     Refusal,
@@ -21,6 +20,7 @@ from grampus.ledger.runs.commands import (
     pack_definition,
 )
 from grampus.ledger.runs.flow_commands import SubmitPart
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.ledger.tick_windows import rows
 from tests.support.worlds.coverage_world import CATCHING_UP, Loads
 from tests.support.worlds.dates_world import ADMIN, tick

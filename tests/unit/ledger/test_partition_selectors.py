@@ -18,7 +18,7 @@ from grampus.domain.graph import canonical, read_by_servers
 from grampus.domain.validation.datasets import mapped_writer_hints
 from grampus.domain.workflow import DatasetRead, DatasetWrite, Shell, Task, Workflow
 from grampus.errors import InvalidInput
-from grampus.ledger.previous_release.worker_needs import needed_for_task
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.sdk.loading.load import to_yaml
 from tests.unit.sdk.test_dataset_options import loaded, one_task
 

@@ -9,7 +9,7 @@ from grampus.cli.submit import definition
 from grampus.domain.datasets.options import DatasetUse, uses_of, with_normal_folders
 from grampus.domain.workflow import DatasetRead, Shell, Task
 from grampus.errors import UsageError
-from grampus.ledger.previous_release.worker_needs import needed_for_task
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.sdk.loading.yaml.file import read_yaml
 from grampus.sdk.tracing.resource_fields import dataset_reads
 

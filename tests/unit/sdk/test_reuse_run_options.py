@@ -9,7 +9,7 @@ import pytest
 from grampus.cli.run.processes import print_processes
 from grampus.domain.process_use import MAX_EARLIER, process_use, summarize
 from grampus.errors import InvalidInput
-from grampus.ledger.previous_release.worker_needs import needed_for_task
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.scheduler.core.input_locations import InputLocations
 from grampus.scheduler.core.inputs import LiveAttempt, ReadyTask
 from grampus.sdk.answers import Attempt

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from grampus.errors import InvalidInput, UsageError
-from grampus.ledger.previous_release.worker_needs import needed_for_task
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.sdk.loading.load import to_yaml
 from grampus.sdk.loading.yaml.file import read_yaml
 from grampus.tasks.dynamic.exceptions import describe_exception, restore_exception

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from grampus.errors import InvalidInput
-from grampus.ledger.previous_release.worker_needs import needed_for_task
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.sdk.loading.load import load, to_yaml
 from grampus.sdk.tracing.requirement_files import read_requirements
 

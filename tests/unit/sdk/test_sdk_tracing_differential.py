@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from grampus.domain.graph import references_of
 from grampus.errors import InvalidInput
-from grampus.ledger.previous_release.worker_needs import needed_for_task
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.sdk.loading.declaring import may_declare_workflow
 from grampus.sdk.loading.load import to_yaml
 from grampus.sdk.loading.yaml.file import read_yaml

@@ -9,7 +9,7 @@ import pytest
 from grampus import shell, task, workflow
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import evaluate, render
-from grampus.ledger.previous_release.worker_needs import needed_for_task
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.tasks.failure import TaskFailure
 
 

@@ -11,7 +11,7 @@ from grampus.domain.airflow.dates import dates_of, to_datetime
 from grampus.domain.airflow.facts import DagFacts, FileFacts, Settings, TaskFacts
 from grampus.domain.airflow.tables import REFUSED, likely_failures
 from grampus.errors import InvalidInput
-from grampus.ledger.previous_release.worker_needs import needed_for_task
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.sdk.deploying.airflow.assets import asset_notes, check_replaced_schedules
 from grampus.sdk.deploying.airflow.notes import read_variables
 from grampus.sdk.deploying.airflow.translation import Folder, translate

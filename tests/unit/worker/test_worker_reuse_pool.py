@@ -9,7 +9,7 @@ from grampus.domain.flow.elements import ITEM_INPUT
 from grampus.domain.run import Value
 from grampus.domain.workflow import Python, Task
 from grampus.errors import InvalidInput
-from grampus.ledger.previous_release.worker_needs import needed_for_task
+from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.protocol import Invocation
 from grampus.sdk.loading.load import load
 from grampus.tasks.launch import LaunchSettings, prepare

@@ -33,7 +33,7 @@ from grampus.api.problems import (
 from grampus.api.rights.uploads import Uploads
 from grampus.domain import workflow as model
 from grampus.domain.access.roles import Role
-from grampus.domain.definition.previous_release import with_marks, without_marks
+from grampus.domain.previous_release import with_marks, without_marks
 from grampus.domain.validation.notify import MAX_RULES, too_many_rules
 from grampus.domain.validation.size import TASKS_LIMIT, too_many_tasks
 from grampus.domain.validation.workflow import finish

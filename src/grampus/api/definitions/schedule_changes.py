@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from grampus.domain.definition.dropped_options import describe_dropped_options
+from grampus.api.definitions.dropped_options import describe_dropped_options
 from grampus.domain.flow.used_ticks import use_in_definition
 from grampus.domain.schedules.planned_ticks import previous_tick
 from grampus.domain.schedules.schedule import is_planned, next_tick

@@ -23,7 +23,6 @@ from grampus.ledger.datasets.commands import (
 )
 from grampus.ledger.datasets.expiry import read_expired
 from grampus.ledger.datasets.partition_sweep import sweep_partitions
-from grampus.ledger.previous_release.earlier_versions import only_warns
 from grampus.ledger.runs.apply.datasets import use_rows
 from grampus.ledger.runs.apply.datasets.partition_commits import go_back
 from grampus.ledger.runs.apply.datasets.publishing import drop_failed_drafts
@@ -51,6 +50,7 @@ from grampus.ledger.runs.dataset_rows import (
     why_read_only,
 )
 from grampus.ledger.runs.partition_rows import as_json, read_shape
+from grampus.ledger.runs.previous_release.earlier_versions import only_warns
 from grampus.ledger.succeeded_ticks.tick_links import outdate_users_of_reloads
 
 #: `put` refuses to create more datasets than this.

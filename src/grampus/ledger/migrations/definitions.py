@@ -16,10 +16,10 @@ from msgspec.structs import replace
 
 from grampus.domain.datasets.latest import LATEST, has_latest, latest_of, with_plain_names
 from grampus.domain.datasets.options import in_full, uses_of, write_in_full
-from grampus.domain.definition.previous_release import Fields, schedules_in, without_marks
 from grampus.domain.exposure import may_be_exposed
 from grampus.domain.flow.dataset_order import Usage, find_orders
 from grampus.domain.flow.rules import FlowRules
+from grampus.domain.previous_release import Fields, schedules_in, without_marks
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.workflow import (
     RESULT_CALL,

@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import closing
 from pathlib import Path
 
+from grampus.ledger.apply_versions import OLDEST_APPLIED
 from grampus.ledger.migrations.scripts import migrate_schema
-from grampus.ledger.versions import OLDEST_APPLIED
 from grampus.storage.sqlite import Database
 from grampus.storage.sqlite.migrations import schema_version
 

@@ -6,15 +6,15 @@ from collections import OrderedDict
 from functools import lru_cache
 from weakref import WeakValueDictionary
 
-from grampus.domain.definition.mentions import uses_covered
 from grampus.domain.graph import references_of
+from grampus.domain.mentions import uses_covered
 from grampus.domain.secrets.secret_names import secret_names
 from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Workflow, read_workflow
 from grampus.ids import content_hash
 from grampus.ledger.apply_versions import CONVERTED_VERSION
-from grampus.ledger.previous_release.stored_forms import keep_earlier_rules, read_unconverted
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.previous_release.stored_forms import keep_earlier_rules, read_unconverted
 from grampus.storage.sqlite import Database
 
 _GRAPHS = 256

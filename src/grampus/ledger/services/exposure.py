@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from grampus.domain.exposure import may_be_exposed
 from grampus.domain.service import EXPOSED
-from grampus.ledger.previous_release.earlier_access import counts_as_exposed
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.previous_release.earlier_access import counts_as_exposed
 from grampus.ledger.services.commands import ReportHealth
 from grampus.ledger.services.history import record_change
 from grampus.ledger.services.reconcile import end_replica
@@ -37,7 +37,7 @@ def judge_exposure(tx: RunTransaction, command: ReportHealth) -> ReportHealth:
         rest = command.reason.removeprefix(EXPOSED).removeprefix("; ")
         return replace(command, reason=rest)
     name, run, version, _ = row
-    if counts_as_exposed(tx, name, version):
+    if counts_as_exposed(tx.db, tx.version, name, version):
         return command
     _refuse_revision(tx, command.at, name, version)
     end_replica(tx, command.at, name, run, REFUSAL)

@@ -6,9 +6,9 @@ import asyncio
 from collections.abc import Sequence
 
 from grampus.clock import Clock
+from grampus.ledger.earlier_links.filling import fill_links
 from grampus.ledger.links.commands import CloseLink, FillLinks
 from grampus.ledger.links.leader_work import close_periods
-from grampus.ledger.migrations.earlier_links import fill_links
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders

@@ -21,7 +21,6 @@ from msgspec.structs import replace
 
 from grampus.domain.datasets.versions import GivenDataset
 from grampus.domain.definition.held import describe_hold
-from grampus.domain.definition.previous_release import task_with_marks
 from grampus.domain.flow.calls import input_name
 from grampus.domain.flow.elements import (
     FIRST_ELEMENT,
@@ -32,6 +31,7 @@ from grampus.domain.flow.elements import (
 )
 from grampus.domain.graph import read_by_servers, read_by_tasks, references_of, unsure_upstream
 from grampus.domain.large_params import MARK
+from grampus.domain.previous_release import task_with_marks
 from grampus.domain.run import INLINE_LIMIT, Encoding, Value
 from grampus.domain.schedules.window import Window
 from grampus.domain.secrets.secret import SecretNames

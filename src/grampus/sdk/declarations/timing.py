@@ -230,7 +230,7 @@ def template(text: str) -> Any:
     A dynamic workflow can't pass templates: use a param, or for `tick.covered`, the task's `env`.
     """
     if "covered" in text and current_trace() is None:
-        from grampus.domain.definition.mentions import text_uses_covered  # Slow to import.
+        from grampus.domain.mentions import text_uses_covered  # Slow to import.
 
         if text_uses_covered(text):
             raise UsageError(

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from grampus.domain.definition.previous_release import with_marks
+from grampus.domain.previous_release import with_marks
 from grampus.domain.validation.locations import with_location
 from grampus.errors import (
     MAX_PROBLEMS,

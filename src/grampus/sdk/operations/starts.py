@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from grampus import ids
-from grampus.domain.definition.previous_release import with_marks
+from grampus.domain.previous_release import with_marks
 from grampus.errors import NotFound, OutcomeUnknown, UsageError
 from grampus.http_client.transport import time_to_check
 from grampus.sdk.answers import Run, Started, Submitted

@@ -12,8 +12,8 @@ import msgspec
 from msgspec import Struct
 
 from grampus import ids
-from grampus.domain.definition.previous_release import with_marks
 from grampus.domain.definition.version import OLDEST_DEFINITIONS
+from grampus.domain.previous_release import with_marks
 from grampus.domain.required_version import describe_new_features, required_apply_version
 from grampus.domain.workflow import Workflow
 from grampus.errors import GrampusError, NotFound, Problem, VersionMismatch

@@ -11,7 +11,6 @@ from grampus.domain.flow.calls import DRIVER
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.run import TaskState
 from grampus.ids import content_hash
-from grampus.ledger.previous_release.earlier_versions import implies_latest
 from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_flow.inputs import END, Level, path_of, read_levels
 from grampus.ledger.runs.dataset_flow.ordering import FindGraph
@@ -20,6 +19,7 @@ from grampus.ledger.runs.former_names import with_workflow, workflow_of_run
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import StoredPartition, read_content_ids, with_contents
 from grampus.ledger.runs.partition_stacks import read_parts, read_stacks, read_stored
+from grampus.ledger.runs.previous_release.earlier_versions import implies_latest
 from grampus.storage.sqlite import Database
 
 _DATE = "SELECT t.tick, t.schedule, r.params FROM run_tick t JOIN run r ON r.id = run WHERE run = ?"

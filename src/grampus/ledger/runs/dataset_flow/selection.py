@@ -7,7 +7,6 @@ from typing import NamedTuple
 
 from grampus.domain.datasets.versions import version_name
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
-from grampus.ledger.previous_release.earlier_versions import only_warns
 from grampus.ledger.runs.dataset_flow.earlier_runs import has_unknown_input
 from grampus.ledger.runs.dataset_flow.inputs import Input, Inputs, has_later_element
 from grampus.ledger.runs.dataset_flow.kept_readers import why_readers_differ
@@ -24,6 +23,7 @@ from grampus.ledger.runs.dataset_rows import (
     trial_of_line,
 )
 from grampus.ledger.runs.partition_rows import names_partitions, read_shape
+from grampus.ledger.runs.previous_release.earlier_versions import only_warns
 from grampus.storage.sqlite import Database
 
 _NEXT_WRITE = """

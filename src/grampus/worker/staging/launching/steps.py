@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from grampus.domain.airflow.homes import UNUSED_HOME
 from grampus.domain.client_variables import CLIENT_VARIABLES
-from grampus.domain.definition.previous_release import is_for_previous_warden
+from grampus.domain.previous_release import is_for_previous_warden
 from grampus.domain.spark import bare_submit_warning
 from grampus.domain.tracking.metric_lines import RESUMED_FIELD
 from grampus.domain.tracking.mlflow_address import (

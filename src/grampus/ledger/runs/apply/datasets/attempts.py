@@ -16,8 +16,6 @@ from grampus.domain.datasets.records import is_records
 from grampus.domain.datasets.versions import Change, version_name
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState
-from grampus.ledger.previous_release.dataset_formats import needed_by_datasets
-from grampus.ledger.previous_release.earlier_versions import only_warns
 from grampus.ledger.runs.apply.datasets.handing_on import leave, record_seen
 from grampus.ledger.runs.apply.datasets.named_partitions import (
     has_other_element_read,
@@ -54,6 +52,8 @@ from grampus.ledger.runs.dataset_rows import (
 )
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import changed_since, find_intact, read_shape
+from grampus.ledger.runs.previous_release.dataset_formats import needed_by_datasets
+from grampus.ledger.runs.previous_release.earlier_versions import only_warns
 
 _CHANGE = msgspec.msgpack.Decoder(Change)
 #: The row of the version that a task has now. Rows of earlier rounds stay if they have written.

@@ -6,7 +6,6 @@ from collections.abc import Collection
 
 from grampus.domain.datasets.versions import version_name
 from grampus.domain.flow.elements import task_index
-from grampus.ledger.previous_release.earlier_versions import only_warns
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.drafts import line_of
@@ -18,6 +17,7 @@ from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, read_select
 from grampus.ledger.runs.former_names import workflow_of_run
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import read_histories, read_shape
+from grampus.ledger.runs.previous_release.earlier_versions import only_warns
 
 _SEEN_WITHOUT_WRITER = """
 SELECT idx, version FROM dataset_seen WHERE run = ?1 AND name = ?2 AND version > ?3

@@ -9,7 +9,6 @@ from grampus.domain.datasets.options import uses_of, write_in_full
 from grampus.domain.datasets.partition_names import LOOSE, takes_all
 from grampus.domain.datasets.partition_states import ABSENT
 from grampus.domain.datasets.versions import Change
-from grampus.ledger.previous_release.earlier_versions import implies_allow_empty
 from grampus.ledger.runs.apply.datasets.dated_commits import Restack, plan_commit
 from grampus.ledger.runs.apply.datasets.partition_commits import Changes, Commit
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -18,6 +17,7 @@ from grampus.ledger.runs.dataset_rows import VersionKey, latest_key, read_conten
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.partition_rows import read_content_ids, read_shape
 from grampus.ledger.runs.partition_stacks import read_files
+from grampus.ledger.runs.previous_release.earlier_versions import implies_allow_empty
 from grampus.storage.sqlite import Database
 
 

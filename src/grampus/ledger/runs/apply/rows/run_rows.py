@@ -198,7 +198,7 @@ def emit_ready(
 def _worker_needs(tx: RunTransaction, graph: Graph, run: str, index: int) -> int:
     if tx.version >= CONVERTED_VERSION:
         return graph.definitions_of(index)
-    from grampus.ledger.previous_release.worker_needs import stored_needs
+    from grampus.ledger.runs.previous_release.worker_needs import stored_needs
 
     return stored_needs(tx.db, graph, run, index)
 

@@ -14,7 +14,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from grampus.ledger.previous_release.stored_forms import form_to_store
 from grampus.ledger.runs.apply import control, runs
 from grampus.ledger.runs.apply.overlap import CAN_OVERLAP
 from grampus.ledger.runs.apply.progress import check_queue
@@ -38,6 +37,7 @@ from grampus.ledger.runs.commands import (
 from grampus.ledger.runs.file_dates import date_version
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import make_graph, read_definition
+from grampus.ledger.runs.previous_release.stored_forms import form_to_store
 
 
 def submit_trial(

@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 from grampus.ledger.labels.rows import store_labels
-from grampus.ledger.previous_release.earlier_access import has_all_keys
-from grampus.ledger.previous_release.earlier_versions import is_earlier_version
-from grampus.ledger.previous_release.stored_forms import form_to_store
 from grampus.ledger.runs.apply.progress import start_queued_runs
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.origins import check_origin
@@ -23,6 +20,9 @@ from grampus.ledger.runs.events import WorkflowApplied, WorkflowDeleted, Workflo
 from grampus.ledger.runs.file_dates import date_version
 from grampus.ledger.runs.former_names import present_name
 from grampus.ledger.runs.graph_cache import read_definition
+from grampus.ledger.runs.previous_release.earlier_access import has_all_keys
+from grampus.ledger.runs.previous_release.earlier_versions import is_earlier_version
+from grampus.ledger.runs.previous_release.stored_forms import form_to_store
 from grampus.ledger.team_rows import awaits_team
 
 
@@ -66,7 +66,7 @@ def apply_workflow(
         # Publishing it again is what ends the options that the upgrade has given it.
         is_earlier = is_earlier_version(db, command.name, version)
         if newest == content and not deleted and not is_earlier:
-            is_open = has_all_keys(tx, command.name, version)
+            is_open = has_all_keys(db, command.name, version)
             if tx.actor is None or not (is_open or awaits_team(db, command.name, version)):
                 return version, False
     version = given + 1

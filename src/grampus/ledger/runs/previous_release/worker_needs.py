@@ -14,10 +14,10 @@ import msgspec
 from grampus.domain import workflow
 from grampus.domain.datasets.latest import has_latest
 from grampus.domain.datasets.options import has_read_options, has_write_options
-from grampus.domain.definition.previous_release import Fields, schedules_in, without_marks
 from grampus.domain.flow.elements import element_index, task_index
 from grampus.domain.flow.parking import SUSPENDS
 from grampus.domain.graph import otherwise_named, references_of, templated_fields
+from grampus.domain.previous_release import Fields, schedules_in, without_marks
 from grampus.domain.required_version import Feature, newest_used
 from grampus.domain.run import IN_MEMORY_LIMIT
 from grampus.domain.templates.expressions import jinja, strict_conditions
@@ -26,10 +26,10 @@ from grampus.domain.templates.template import is_simple, is_template, texts_in
 from grampus.domain.training.job_files import splits_files
 from grampus.domain.worker_task import for_worker
 from grampus.domain.workflow import EXPORT_CALL, HOLDOUT_CALL, Python, Shell, Task, Workflow
-from grampus.ledger.previous_release.dataset_formats import needed_by_datasets
-from grampus.ledger.previous_release.task_features import FEATURES
 from grampus.ledger.runs.airflow_waits import read_wait
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.previous_release.dataset_formats import needed_by_datasets
+from grampus.ledger.runs.previous_release.task_features import FEATURES
 from grampus.storage.sqlite import Database
 
 _MISSING_OUTPUTS, _STRICT, _PARTIAL_OUTPUTS, _LARGE_VALUES, _DATA_OPTIONS = 5, 8, 8, 9, 9

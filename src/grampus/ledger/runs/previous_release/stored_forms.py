@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from grampus.domain.definition.previous_release import schedules_in
+from grampus.domain.previous_release import schedules_in
 from grampus.domain.workflow import Workflow, read_workflow
 from grampus.ledger.apply_versions import CONVERTED_VERSION
 from grampus.ledger.runs.graph import Graph

@@ -12,9 +12,9 @@ from functools import partial
 from grampus.domain.schedules.awaited_tick import awaited_tick
 from grampus.domain.schedules.schedule_names import find_schedule, workflow_of
 from grampus.domain.workflow import Wait, Workflow
+from grampus.ledger.earlier_links.judging import judge_link
 from grampus.ledger.links.commands import EarlierLink, FillLinks, FoundLink
 from grampus.ledger.links.leader_work import MAX_RUNS, NOT_COMPUTABLE
-from grampus.ledger.migrations.earlier_changes import judge_link
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version, read_window

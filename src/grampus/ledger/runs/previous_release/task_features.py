@@ -15,10 +15,10 @@ from grampus.domain.datasets.options import (
 )
 from grampus.domain.definition.canonical_forms import has_own_order
 from grampus.domain.definition.import_path import IMPORT_PATH
-from grampus.domain.definition.mentions import mentions, uses_covered
 from grampus.domain.definition.project_lines import has_project
 from grampus.domain.definition.python_calls import has_new_call
 from grampus.domain.graph import references_of, templated_fields
+from grampus.domain.mentions import mentions, uses_covered
 from grampus.domain.param_schema import Declared
 from grampus.domain.required_version import Feature
 from grampus.domain.resources.booking import has_new_resources

@@ -1,0 +1,1 @@
+"""What apply version 15 decides differently about runs and definitions."""
