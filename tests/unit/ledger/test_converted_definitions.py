@@ -29,6 +29,7 @@ from grampus.ledger.migrations.definitions import convert
 from grampus.ledger.runs.commands import ApplyWorkflow2, SubmitRun, pack_definition
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.work.dated_reads import find_dated_reads
+from grampus.ledger.topics.commands import FireEvent, PublishEvent, SettleEvents
 from tests.support.worlds import deadline_world
 from tests.support.worlds.datasets_site import change, reader, writer
 from tests.support.worlds.table_site import TODAY, TableSite, reads, writes
@@ -302,6 +303,19 @@ def test_the_periods_of_a_held_follower_are_missing(dates):
     dates.nights("11-22T01:00")
     assert dates.ticks("summary") == []
     assert dates.states() == {("summary", "21 00:00"): "missing"}
+
+
+def test_the_events_of_a_held_workflow_are_kept_for_a_replay(site):
+    tasks = writer(), replace(reader(), reads={"shop@latest": "in"})
+    site.publish("w", *tasks, schedule=Schedule(event="orders"))
+    upgrade(site)
+    event, _ = site.do(PublishEvent(site.now, "orders", "", b"{}"))
+    fire = FireEvent(site.now, site.scheduler.epoch, "w", 1, event, "r", b"{}", "run", "")
+    assert site.do(fire) == "failed"
+
+    site.publish("w", PLAIN, schedule=Schedule(event="orders"))
+    assert site.do(SettleEvents(site.now, "w", event, event, False, "ann")) == [event]
+    assert site.do(replace(fire, at=site.now, version=2)) == "run"
 
 
 def test_a_rollback_to_a_held_version_is_held_too(site):

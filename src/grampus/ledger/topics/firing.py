@@ -13,6 +13,7 @@ from grampus.domain.schedules.defaults import overlap_of
 from grampus.domain.schedules.schedule_names import find_schedule, workflow_of
 from grampus.domain.workflow import Schedule, ScheduleOverlap
 from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.apply.held_versions import why_held
 from grampus.ledger.runs.apply.overlap import BY_OVERLAP
 from grampus.ledger.runs.apply.rows.event_rows import (
     Stage,
@@ -114,6 +115,8 @@ def _decide(
         return Outcome("paused", f"schedule paused by {paused_by}")
     if command.params is None:
         return Outcome(command.outcome, command.reason)
+    if held := why_held(tx, tx.graph(workflow_of(schedule), command.version)):
+        return Outcome("failed", held)  # A skipped event couldn't be replayed.
     if waiting.group and (outcome := _apply_overlap(tx, command, waiting, overlap_of(definition))):
         return outcome
     tick = _free_tick(tx, schedule, waiting.received) if definition.followers else waiting.received
