@@ -245,6 +245,8 @@ BOTH = replace(writer(), writes={"shop": "a", "stock": "b"})
         ([BOTH, replace(reader(), reads={"shop@latest": "a", "stock": "b"})], {}, ""),
         ([READY, reads(TODAY)], {}, "or read sales@latest"),
         ([READY, reads(TODAY)], {"schedule": DAILY}, ""),
+        ([READY, reads(TODAY)], {"schedule": Schedule(event="a")}, "or read sales@latest"),
+        ([READY, reads(TODAY)], {"schedule": Schedule(event="a", followers=True)}, ""),
         ([READY, reads()], {}, ""),
         ([READY, reads(TODAY, dataset="sales@latest")], {}, ""),
         ([Task("ready", Wait(after="load", order_only=True)), reads(TODAY)], {}, ""),

@@ -197,7 +197,8 @@ def _find_undated_reads(workflow: Workflow, partitioned: Set[str]) -> Iterator[s
     """A run without a date that waited for one didn't see the partitions of later dates."""
     actions = (task.action for task in workflow.tasks)
     waits = any(isinstance(x, Wait) and x.after and not x.order_only for x in actions)
-    if not waits or schedules_of(workflow):
+    has_dates = any(x.event is None or x.followers for x in schedules_of(workflow).values())
+    if not waits or has_dates:
         return
     for task in workflow.tasks:
         for name, entry in task.reads.items():
