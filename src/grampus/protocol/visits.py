@@ -13,7 +13,6 @@ from msgspec import Meta, Struct
 SSH_COMMAND = "grampus-sshd"
 #: How many commands a worker runs at once.
 MAX_COMMANDS = 32
-#: Completes "this client", "worker NAME" and the like.
 
 
 class SshLogin(Struct, frozen=True):
