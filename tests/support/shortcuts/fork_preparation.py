@@ -4,6 +4,7 @@ Nothing here may depend on the arguments, the environment or the folder of a pro
 server loads this file by its path, so it can't import from `tests`.
 """
 
+import os
 import runpy
 import sys
 import tempfile
@@ -17,6 +18,7 @@ from grampus.cli.app import app
 
 def prepare():
     build_commands()
+    "localhost".encode("idna")  # The first connection imports this codec.
     if "grampus.api.app" in sys.modules:
         analyze_routes()
     if "grampus.ledger.ledger" in sys.modules:
@@ -24,6 +26,10 @@ def prepare():
         read_schema()
     if "grampus.worker.staging.worker_variables" in sys.modules:
         compile_patterns()
+    if "grampus.rpc.wire.codec" in sys.modules and "grampus.processes" in sys.modules:
+        analyze_messages()
+    if "grampus.worker.release.keeper" in sys.modules:
+        check_copy_of_release()
 
 
 def build_commands():
@@ -65,12 +71,15 @@ def read_schema():
     from grampus.ledger.ledger import Ledger
     from grampus.ledger.migrations.scripts import migrations
     from grampus.ledger.schema_check import expected_definitions
+
+    expected_definitions(migrations(versions.newest()), versions.newest())
+    Ledger(None).close()  # msgspec remembers the annotations of all commands.
+
+
+def analyze_messages():
     from grampus.protocol import Message
     from grampus.rpc.wire.codec import Codec
 
-    expected_definitions(migrations(versions.newest()), versions.newest())
-    # msgspec remembers the annotations of all commands and messages.
-    Ledger(None).close()
     Codec(Message)
 
 
@@ -78,3 +87,25 @@ def compile_patterns():
     from grampus.worker.staging.worker_variables import describe_variables
 
     describe_variables({"ANY": "value"}, ())
+
+
+def check_copy_of_release():
+    """A worker compares thousands of files with their copies. One that has another folder for its
+    copies still does."""
+    from grampus.system.kept_release import ORIGIN, PACKAGE
+    from grampus.worker.release.keeper import ReleaseKeeper, stores
+
+    shared = stores(os.environ, Path())[:-1]
+    if not shared:
+        return
+    checked, open_copy = ReleaseKeeper(PACKAGE, shared), ReleaseKeeper._open
+    checked.close()
+    copy = checked.copy
+
+    def open_checked_copy(keeper, store):
+        if copy is None or copy.parent != store or not (copy / ORIGIN).exists():
+            return open_copy(keeper, store)
+        keeper._hold(copy)
+        return copy
+
+    ReleaseKeeper._open = open_checked_copy

@@ -6,6 +6,7 @@ them as if it had been started with them.
 A forked node gets its work processes from here too, because each would import the API again.
 """
 
+import atexit
 import ctypes
 import gc
 import importlib
@@ -27,6 +28,19 @@ from types import SimpleNamespace
 #: The first processes do all their work themselves. Preparing takes longer than it would save them.
 UNPREPARED = 3
 WORK_PROCESS = "grampus.ledger.runs.queries.work_process"
+#: The exit code of a forked process, once its program has ended.
+exit_code = None
+
+
+def skip_finalization():
+    """Runs as the last exit handler. Python would now free all modules, and copy the pages that
+    they share with the server for that. It takes longer than most commands."""
+    if isinstance(exit_code, int):
+        with suppress(OSError, ValueError, AttributeError):  # Python reports that in its own way.
+            for stream in (sys.stdout, sys.stderr, sys.__stdout__, sys.__stderr__):
+                stream.flush()
+            ctypes.CDLL(None).fflush(None)
+            os._exit(exit_code)
 
 
 def show_in_proc(arguments, environment):
@@ -145,6 +159,7 @@ def serve(control, asked):
 
 if __name__ == "__main__":
     gc.disable()
+    atexit.register(skip_finalization)
     from grampus.cli.main import main
 
     for module in sys.argv[2].split():
@@ -165,7 +180,11 @@ if __name__ == "__main__":
         serve(socket.socket(fileno=int(sys.argv[1])), asked)
     shortcuts["apply"]()
     ask_for_work_processes(asking)
-    if sys.argv[0] == "grampus":
-        main()
-    else:
-        runpy.run_path(sys.argv[0], run_name="__main__")
+    try:
+        if sys.argv[0] == "grampus":
+            main()
+        else:
+            runpy.run_path(sys.argv[0], run_name="__main__")
+    except SystemExit as end:
+        exit_code = end.code or 0
+        raise

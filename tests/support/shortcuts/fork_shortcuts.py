@@ -1,4 +1,4 @@
-"""Cheaper starts, which a test file asks its forked nodes for if its subject is something else.
+"""Shortcuts for forked nodes. A test file asks for most of them, if its subject is something else.
 
 The fork server loads this file by its path, so it can't import from `tests`. As a program, it forks
 MLflow's process for those nodes.
@@ -28,6 +28,8 @@ def apply():
         # The worker treats every module like a pipeline that imports a slow library.
         make, eager = reports.WarmLibraries, {"is_shared": True, "is_slow": True}
         reports.WarmLibraries = lambda *fields, **named: make(*fields, **named | eager)
+    if blocks := sys.modules.get("grampus.server.diagnostics.loop_blocks"):
+        blocks._INTERVAL_S = 0.5  # Its probes only write to the log, and keep an idle server awake.
     journal = sys.modules.get("grampus.api.experiments.journal")
     if journal and "TESTS_FOLD_BYTES" in os.environ:
         journal.FOLD_BYTES = int(os.environ["TESTS_FOLD_BYTES"])

@@ -1,7 +1,8 @@
 """Makes `subprocess` fork `grampus` from a process that has imported it already.
 
 Importing takes a server two seconds of processor time, and the tests start about a thousand. The
-forked process is a real child of the test: it has its own ID, signals, streams and exit code.
+forked process is a real child of the test: it has its own ID, signals, streams and exit code. It
+runs its exit handlers, but not the destructors of objects that are still alive.
 
 Only `python -m grampus.cli.main` and the scripts in `_SCRIPTS` are forked. With another
 interpreter, a wrapper other than `ip netns exec`, a terminal, or variables that change how Python
@@ -34,6 +35,8 @@ _RECOVERY = f"{_CLI} grampus.cli.commands.recovery"
 _PUBLISHING = (
     f"{_CLI} grampus.sdk.deploying.deploy grampus.sdk.publishing.publish"
     " grampus.sdk.tracing.frozen_values.watching grampus.sdk.changes.shared_state"
+    " grampus.sdk.tracing.recorder grampus.sdk.tracing.rewriting.rewrite"
+    " grampus.sdk.dynamic.suggestion"
 )
 #: What is imported in advance, by the first arguments. A node gets only what it would import.
 _MODULES = {
