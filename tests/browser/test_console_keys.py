@@ -6,6 +6,8 @@ from playwright.sync_api import expect
 
 from tests.browser.conftest import Site, Tabs
 
+EXAMPLE_RUNS = False
+
 
 def test_key_with_signs_of_an_address_opens(site: Site, tabs: Tabs) -> None:
     key = "50%2F50 a+b?c&d=e#f"

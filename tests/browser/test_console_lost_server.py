@@ -64,6 +64,7 @@ def test_page_goes_on_when_its_server_is_back(tabs: Tabs, tmp_path: Path) -> Non
                 os.kill(pid, signal.SIGKILL)
 
 
+@pytest.mark.rotates("route", "link", "read")
 @pytest.mark.parametrize(
     ("route", "link", "read"),
     [("/workflows/orders", "Versions", "/grid"), ("/runs?last=1h", "orders", "/runs?")],

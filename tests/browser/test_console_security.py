@@ -18,6 +18,7 @@ SCRIPTS = {
 }
 
 
+@pytest.mark.rotates("script")
 @pytest.mark.parametrize("script", SCRIPTS.values(), ids=SCRIPTS)
 def test_only_the_script_of_the_console_runs(tabs: Tabs, script: str) -> None:
     page = tabs.open("/runs")

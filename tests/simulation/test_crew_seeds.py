@@ -46,7 +46,7 @@ def test_the_seeds_reach_what_they_are_for() -> None:
     assert seen[f"ended at version {newest()}"] >= len(COVERING) * 2 / 3
 
 
-@pytest.mark.rotates("seed", every=5)
+@pytest.mark.rotates("seed")
 @pytest.mark.parametrize("seed", COVERING[1:])
 def test_the_covering_seeds_end_well_in_turn(seed):
     SEEDS.end_well([seed])

@@ -418,6 +418,7 @@ def test_files_metrics_and_checkpoints_are_kept(teams):
     assert not list(teams.ground.data.glob(f"worker/teams/*/own/slots/{run}"))
 
 
+@pytest.mark.rotates("path", every=2)
 @pytest.mark.parametrize(
     "path",
     [

@@ -723,6 +723,7 @@ with mlflow.start_run():
 """
 
 
+@pytest.mark.rotates("name", "arguments")
 @pytest.mark.parametrize(
     ("name", "arguments"), [("phases", ""), ("renamed", "run_name=os.environ['GRAMPUS_ATTEMPT']")]
 )

@@ -63,6 +63,7 @@ def test_the_example_of_the_guide(ground, client, tmp_path):
     until(lambda: not [*ground.data.glob("**/files/*"), *ground.data.glob("**/metrics/*")])
 
 
+@pytest.mark.rotates("reuse")
 @pytest.mark.parametrize("reuse", [False, True])
 def test_a_sweep_has_a_row_and_a_curve_for_each_element(ground, client, reuse):
     text = from_guide("sweeps.md", "sweep.py").replace("max_failed=1", f"reuse={reuse}")

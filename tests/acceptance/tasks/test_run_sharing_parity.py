@@ -82,6 +82,7 @@ def user(request, tmp_path_factory):
 MORE = [pytest.param(2 + n, marks=pytest.mark.more_seeds) for n in range(examples(3))]
 
 
+@pytest.mark.rotates("user")
 @pytest.mark.parametrize("seed", [1, *MORE])
 def test_sharing_and_kills_change_nothing(user, seed):
     separate = user.start(*generate(seed, kills=False), top=TOP, reuse=False)

@@ -10,6 +10,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import pytest
+
 from grampus.domain.run import AttemptState, RunState
 from grampus.sdk.client import Client
 from tests.acceptance.crew import WorkerProcess, credential, node_at
@@ -145,6 +147,12 @@ def test_its_folder_is_enough_to_start_a_worker_again(tmp_path: Path) -> None:
         assert (left.connected, left.group, left.slots) == (True, "left", 2)
 
 
+@pytest.mark.covered_by(
+    "acceptance/workers/test_workers.py"
+    "::test_workers_go_on_without_the_node_and_nothing_runs_twice",
+    "acceptance/workers/test_workers.py"
+    "::test_a_silent_worker_is_told_of_and_its_attempt_can_be_given_up",
+)
 def test_a_worker_that_is_killed_comes_back_to_what_it_had(tmp_path: Path) -> None:
     with a_crew(tmp_path) as crew, crew.client() as client:
         client.apply(crew.steps(1.5))

@@ -511,6 +511,7 @@ def FLOW():
     assert project.client.run("last").id == run.id
 
 
+@pytest.mark.rotates("send")
 @pytest.mark.parametrize("send", ["send_event('FLOW', {})", "submit('FLOWb')"])
 def test_runs_that_a_task_has_started_are_rerun_once(project, send):
     client, name = project.client, publish(project, "b", {"event": project.name})

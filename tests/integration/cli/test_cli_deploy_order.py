@@ -30,6 +30,7 @@ def deploy(tmp_path, monkeypatch, capsys, seconds, depth):
         yield run
 
 
+@pytest.mark.rotates("seconds")
 @pytest.mark.parametrize("depth", [1, 100])
 @pytest.mark.parametrize("seconds", [(1, 2, 3), (1, 1, 1), (3, 2, 1)])
 def test_ancestry_decides_in_both_directions(deploy):

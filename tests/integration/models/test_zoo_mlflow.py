@@ -27,6 +27,7 @@ MODELS = [
 ]  # fmt: skip
 
 
+@pytest.mark.rotates("name", every=2)
 @pytest.mark.parametrize("name", MODELS)
 def test_a_model_answers_as_its_library(name: str, tmp_path: Path) -> None:
     from tests.support.zoo import mlflow_models

@@ -250,6 +250,7 @@ class History:
         return str(self.source[int(day.removeprefix("day="))] // (len(REGIONS) if region else 1))
 
 
+@pytest.mark.rotates("shape", every=3)
 @pytest.mark.parametrize("seed", range(examples(2)))
 @pytest.mark.parametrize("shape", SHAPES)
 def test_each_date_ends_with_its_own_rows(shape, seed):

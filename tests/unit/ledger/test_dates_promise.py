@@ -263,7 +263,7 @@ REGRESSIONS = [("snapshot", 2), ("atomic run", 2)]
 HISTORIES = [(shape, seed) for shape in SHAPES for seed in range(examples(1))]
 
 
-@pytest.mark.rotates("shape", "seed", every=4)
+@pytest.mark.rotates("shape", "seed", every=7)
 @pytest.mark.parametrize(("shape", "seed"), dict.fromkeys([*HISTORIES, *REGRESSIONS]))
 def test_one_repair_makes_every_date_right(shape, seed, tmp_path):
     with whole_leader(ms(FIRST_DAY - timedelta(hours=1)), tmp_path) as site:

@@ -174,6 +174,7 @@ def test_an_old_leader_and_a_new_one_start_one_run() -> None:
     assert len(world.runs()) == 2
 
 
+@pytest.mark.rotates("overlap")
 @pytest.mark.parametrize("overlap", ["skip", "queue", "cancel_old", "allow"])
 @pytest.mark.parametrize("own", ["skip", "queue", "cancel_old"])
 def test_the_nightly_run_is_next_whatever_a_backfill_does(overlap: str, own: str) -> None:
