@@ -81,6 +81,14 @@ def a_town(folder: Path) -> Iterator[tuple[Town, Client]]:
         town.end()
 
 
+@pytest.mark.covered_by(
+    "acceptance/cluster/test_cluster_life.py"
+    "::test_what_was_answered_survives_kill_9_of_the_leader_and_work_goes_on",
+    "acceptance/cluster/test_cluster_hanging.py"
+    "::test_work_goes_on_under_another_leader_while_the_disk_of_the_old_one_hangs",
+    "acceptance/cluster/test_cluster_leases.py"
+    "::test_an_attempt_that_is_dead_is_lost_in_bounded_time_under_the_next_leader",
+)
 def test_an_attempt_that_lives_outlives_every_change_of_leader(tmp_path: Path) -> None:
     """Also of a leader that stands still for longer than the lease, and goes on with old clocks."""
     with a_town(tmp_path) as (town, client):

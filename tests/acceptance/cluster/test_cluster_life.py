@@ -224,6 +224,11 @@ def test_all_of_them_killed_and_started_again_have_everything(ground: Site) -> N
         until(lambda: [m.address for m in client.cluster().members][2] == ground.address("c"))
 
 
+@pytest.mark.covered_by(
+    "acceptance/keys/test_coordination_faults.py::test_one_leader_one_list_and_each_write_once",
+    "acceptance/network/test_cluster_wires.py"
+    "::test_servers_that_do_not_hear_each_other_lose_nothing_and_invent_nothing",
+)
 def test_a_stopped_leader_that_goes_on_loses_nothing_and_misleads_nobody(ground: Site) -> None:
     ground.grow()
     old = ground.leader()

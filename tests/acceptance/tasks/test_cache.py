@@ -92,6 +92,7 @@ def test_only_what_a_task_uses_is_in_its_key(client, define):
     assert why(client, flow, {"x": 2}, tick="2026-01-02T02:00") == "ran because secrets.key changed"
 
 
+@pytest.mark.rotates("command", "name", every=2)
 @pytest.mark.parametrize(
     ("command", "name"),
     [
@@ -338,15 +339,15 @@ def test_an_edit_reruns_only_the_tasks_that_it_affects(client, tmp_path):
         "project/package.py": {"last": "the list of files in its folder"},
     }.items():
         project.edit(what)
-        assert project.run()[1] == {
-            n: f"ran because {text} changed" for n, text in expected.items()
-        }
+        results, missed = project.run()
+        assert missed == {n: f"ran because {text} changed" for n, text in expected.items()}
+    assert results == project.run(fresh=True)[0]
 
 
-@pytest.mark.parametrize(
-    "edits", [3, pytest.param(200, marks=[pytest.mark.more_seeds, pytest.mark.timeout(3000)])]
-)
-def test_after_each_random_edit_a_cached_run_equals_a_fresh_one(client, tmp_path, edits):
+@pytest.mark.more_seeds
+@pytest.mark.timeout(3000)
+def test_after_each_random_edit_a_cached_run_equals_a_fresh_one(client, tmp_path):
+    edits = 200
     project, choose, hits = Project(client, tmp_path), random.Random(edits), 0
     project.run()
     for step in range(edits):

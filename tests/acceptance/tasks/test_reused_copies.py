@@ -141,10 +141,13 @@ def user(tmp_path_factory):
         yield user
 
 
+# Each reused thing gets another quarter of the changes, so every run has all of both.
+@pytest.mark.rotates("quarter")
+@pytest.mark.parametrize("quarter", range(4))
 @pytest.mark.parametrize("reused", [*TASKS, "uv_cache", "model"])
-def test_no_task_changes_what_the_next_one_gets(user, reused):
+def test_no_task_changes_what_the_next_one_gets(user, reused, quarter):
     assert user.run_in(reused, SHOW) == ORIGINAL
-    for name, change in CHANGES.items():
+    for name, change in list(CHANGES.items())[quarter::4]:
         if not shutil.which(change.split()[0]):
             continue
         # The worker's own copy, unlike that of the first attempts, is what warm ones import.
