@@ -25,8 +25,9 @@ from contextlib import suppress
 from pathlib import Path
 from types import SimpleNamespace
 
-#: The first processes do all their work themselves. Preparing takes longer than it would save them.
-UNPREPARED = 3
+#: The first processes do all their work themselves. Preparing takes longer than it would save them,
+#: unless a whole tier follows.
+UNPREPARED = 0 if "PYTEST_XDIST_WORKER" in os.environ else 3
 WORK_PROCESS = "grampus.ledger.runs.queries.work_process"
 #: The exit code of a forked process, once its program has ended.
 exit_code = None

@@ -42,14 +42,30 @@ def _migrated(content, version):
     return connection
 
 
+@lru_cache(maxsize=64)
+def _content_of(source):
+    return source.serialize("main")
+
+
+def _marks_of_changes(connection):
+    numbers = [connection.pragma(name) for name in ("schema_version", "user_version")]
+    return connection.total_changes(), *numbers
+
+
 def _copy_migrated(ledger, version):
     """Returns False if the ledger has to run the scripts itself."""
     connection = ledger.database._connection
     if connection.in_transaction or not _SCRIPTS.items() <= scripts().items():
         return False
-    source = _migrated(connection.serialize("main"), version)
+    # Reading and hashing the content takes as long as the copy, and an untouched one is known.
+    source, marks = getattr(ledger, "_last_copy", (None, None))
+    is_untouched = source is not None and marks == _marks_of_changes(connection)
+    content = _content_of(source) if is_untouched else connection.serialize("main")
+    source = _migrated(content, version)
     with connection.backup("main", source, "main") as backup:
         backup.step()
+    if not connection.filename and version == versions.OLDEST_APPLIED:
+        ledger._last_copy = source, _marks_of_changes(connection)
     return True
 
 
