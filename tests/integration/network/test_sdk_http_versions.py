@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from grampus.domain.definition.version import DEFINITIONS_VERSION, OLDEST_DEFINITIONS
-from grampus.domain.workflow import Service, Shell, Task, Workflow
+from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.errors import InvalidInput, VersionMismatch
 from grampus.http_client.transport import USER_AGENT
 from grampus.sdk.loading.load import Loaded
@@ -16,9 +16,7 @@ from tests.integration.api_team import upgrade
 from tests.integration.scripted_server import client_of, serving
 
 RUN = "k3v7x2m4q7ab"
-EXPOSED = Loaded(
-    Workflow("w", (Task("w", Shell("serve")),), service=Service(exposed=True)), None, Path("w.yaml")
-)
+NEW = Loaded(Workflow("w", (Task("w", Shell("true")),), held="why"), None, Path("w.yaml"))
 
 
 def server_at(version):
@@ -36,10 +34,10 @@ def test_a_definition_that_the_server_is_too_old_for_says_so(count, tmp_path, mo
     with serving() as script, client_of(script, tmp_path, monkeypatch) as client:
         script.answer = server_at(OLDEST_DEFINITIONS)
         with pytest.raises(VersionMismatch, match="install the newest Grampus"):
-            client.apply_all([EXPOSED] * count)
+            client.apply_all([NEW] * count)
         script.answer = server_at(DEFINITIONS_VERSION)
         with pytest.raises(InvalidInput):
-            client.apply_all([EXPOSED] * count)
+            client.apply_all([NEW] * count)
 
 
 def test_only_clients_from_before_the_previous_release_are_refused(tmp_path):

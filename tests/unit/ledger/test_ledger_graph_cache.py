@@ -4,11 +4,13 @@ from unittest.mock import Mock
 
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.runs.graph_cache import GraphCache
+from grampus.ledger.versions import newest
 
 
 def graph_of(image, version):
     content = Workflow("w", (Task("a", Shell("true"), image=image),)).content()
-    return GraphCache().get(Mock(value=Mock(return_value=content)), "w", version)
+    db = Mock(value=Mock(side_effect=[newest(), content]))
+    return GraphCache().get(db, "w", version)
 
 
 def test_a_graph_is_shared_only_if_content_and_version_are_equal():

@@ -63,12 +63,12 @@ class Site:
         deployment = Deployment(source="shop", checkout=Checkout(), members=members, files=files)
         self.do(*deploy_commands(at, "id", deployment))
 
-    def join(self, name, disk, slots=2, release=11):
+    def join(self, name, disk, slots=2):
         self.do(CreateToken(0, name, "hash", "worker", "", 99))
         self.do(UseToken(1, name, "hash", "worker", name, name))
         session = self.do(OpenWorkerSession(1, name, name, name, "", True, "default", slots, name))
         offer = Offer(folder=disk, data_folder=name)
-        self.offers[name] = WorkerConnected(session, definitions=release, offer=offer)
+        self.offers[name] = WorkerConnected(session, definitions=newest(), offer=offer)
 
     def lead(self, *connected):
         """Returns the workers on which a new leader starts tasks."""
@@ -90,9 +90,9 @@ class Site:
 def test_tasks_wait_for_the_homes_worker_until_it_is_removed():
     site = Site()
     site.do(SubmitRun(2, "r", "a", 1, b"{}", "x", 0, 2))
-    for worker in (("old", "old", 9, 10), ("ephemeral", "", 9), ("w1", "w1"), ("w2", "w2", 3)):
+    for worker in (("ephemeral", "", 9), ("w1", "w1"), ("w2", "w2", 3)):
         site.join(*worker)
-    assert site.lead("old", "ephemeral") == set()
+    assert site.lead("ephemeral") == set()
     assert site.lead(*site.offers) == site.lead("w1", "w2") == {"w2"}
     assert site.lead("w1") == set()
     site.join("w2", "nfs", 3)

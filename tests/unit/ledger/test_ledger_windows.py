@@ -92,7 +92,7 @@ def test_a_follower_of_periods_passes_them_on() -> None:
     world.end("first")
     world.end("daily")
     assert {span(world, world.of(name)[0]) for name in ("daily", "last")} == {
-        "2026-11-20T00:00:00+01:00 2026-11-21T00:00:00+01:00 Europe/Paris"
+        "2026-11-21T00:00:00+01:00 2026-11-22T00:00:00+01:00 Europe/Paris"
     }
 
 

@@ -43,7 +43,7 @@ def test_fishers_test_gives_the_chance_of_the_tea_tasting_experiment():
 def test_only_what_the_live_version_handles_counts(kind, text):
     live, following = {"good": 900}, {"good": 200, kind: 100}
     found = told(live, following | {"missed": 100}, now=1)
-    assert found.startswith(f"reject: it {text}")
+    assert found.startswith(f"reject-failed: it {text}")
     assert "100 of 300 requests" in found
     assert told(live, following).startswith("continue")
     assert told(live, following | {"missed": 100}, compares_answers=False).startswith("continue")
@@ -149,7 +149,7 @@ def test_an_optional_output_raises_no_alert_and_hides_no_blank_one():
     plain = {"good": 200, "filled": filling(200, 200)}
     optional = {"empty": 200, "filled": filling(200, 200)}
     blanking = {"empty": 200, "filled": filling(200, 140)}
-    assert told(optional, blanking | {"missed": 60}).startswith("reject: it returned empty")
+    assert told(optional, blanking | {"missed": 60}).startswith("reject-failed: it returned empty")
     assert told(blanking, blanking | {"missed": 30}).startswith("continue")
     health = Health()
     health.after(answers(1, **plain))

@@ -111,7 +111,7 @@ def test_a_match_that_no_output_can_hold_fails_with_its_name(tmp_path):
     folder, look = Looker(tmp_path / "in"), Looker(tmp_path / "in/*.csv")
     assert (folder(), folder(), look()) == ("StillGrows", folder.path, "StillGrows")
     output = tmp_path / "output"
-    done = subprocess.run(argv(look.path, look.seen, True), env={"GRAMPUS_OUTPUT": output})
+    done = subprocess.run(argv(look.path, look.seen), env={"GRAMPUS_OUTPUT": output})
     error = json.loads(output.read_text().partition("\n")[2])["error"]
     assert (done.returncode, r"caf\udce9.csv is not valid UTF-8" in error) == (1, True)
 

@@ -25,8 +25,6 @@ def describe_dropped_options(old: Workflow, new: Workflow) -> list[str]:
             changes += _of_task(tasks[task.name], task)
     if old.service and new.service and old.service.exposed and not new.service.exposed:
         changes.append("it drops `exposed`, so it is rejected if the network can reach its port")
-    if old.service and new.service and old.service.exposed and not new.service.exposed:
-        changes.append("it drops `exposed`, so it is rejected if the network can reach its port")
     return list(dict.fromkeys(changes))
 
 
