@@ -7,7 +7,7 @@ from contextlib import suppress
 from grampus.domain.templates import template
 from grampus.domain.templates.expressions import expression_checks, jinja
 from grampus.domain.templates.expressions.sandbox import FILTERS
-from grampus.domain.templates.references import STRICT, TemplateError
+from grampus.domain.templates.references import IS_CONDITION, TemplateError
 
 SCOPE = {
     "params": {"a": "it's $(x)", "n": 3, "list": ["10", 2.5, None], "d": {"k": "false"}},
@@ -53,9 +53,9 @@ def check(data):
             expression_checks.check(text)
     except TemplateError:
         return
-    for strictness in (None, "parts", "whole"):
+    for scope in (SCOPE, {**SCOPE, IS_CONDITION: True}):
         with suppress(TemplateError):
-            template.evaluate(text, {**SCOPE, STRICT: strictness})
+            template.evaluate(text, scope)
     for quote in (False, True):
         found = outcome(template.render, text, SCOPE, quote)
         if found is not None and template.is_simple(text):

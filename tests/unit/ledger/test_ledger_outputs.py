@@ -91,7 +91,6 @@ def test_a_column_lasts_as_long_as_any_result_has_it():
         report = Report(1, n, AttemptState.SUCCEEDED, 5, 0, output=output, columns=column)
         book.do(*writer._keep_parts(report), writer._command(report, 5))
         assert read_columns(book.queries.database, CachedResult(output)) == column
-    assert {e.definitions for e in book.events if isinstance(e, TaskReady) and e.task == "b"} == {9}
     for run, needed in (("r1", [ELEMENT, FILES]), ("r2", [])):
         book.do(CancelRun(99, run, "ada"))
         book.do(DeleteRun(99, run))

@@ -15,6 +15,7 @@ from grampus.domain.airflow.tasks import airflow_task
 from grampus.domain.definition.requirements import environment_key
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Airflow, Notebook, Shell, Task, Workflow
+from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs import graph_cache
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
@@ -340,7 +341,9 @@ def test_a_notebook_waits_for_a_worker_with_jupyter() -> None:
 
 def test_a_task_says_which_worker_is_too_old_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(graph_cache, "needed_definitions", lambda task: newest())
-    world = a_world(Task("a", Shell("x")), slots=2)
+    world, flow = World(2), Workflow("w", (Task("a", Shell("x")),))
+    world.propose(RaiseVersion(1, newest()), ApplyWorkflow(1, "w", pack_definition(flow.content())))
+    submit(world, "r1")
     world.pending.append(WorkerConnected(world.session, definitions=newest() - 1))
     world.turn()
     (reason,) = told(world, "r1", "a").tasks[0].reasons
