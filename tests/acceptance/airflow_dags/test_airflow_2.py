@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.acceptance.airflow_dags.test_airflow_peer import HERE, comparable, run
+from tests.acceptance.airflow_dags.test_airflow_peer import HERE, comparable, recorded, run
 from tests.acceptance.airflow_dags.test_airflow_project import check_at_home, finish, value
 from tests.support.processes import database_servers
 from tests.support.processes.node import Ground
@@ -40,7 +40,7 @@ def flattened(runs):
         pytest.param("mapped_groups.py", {"own_group_rules"}, marks=pytest.mark.peers),
     ],
 )
-def test_states_and_xcoms_equal_those_of_airflow_2(tmp_path, file, failing):
+def test_states_and_xcoms_equal_those_of_airflow_2(tmp_path, pytestconfig, file, failing):
     shop = {"conn_type": "sqlite", "host": str(tmp_path / "shop.db")}
     env = {"AIRFLOW_VAR_LIMIT": "7", "AIRFLOW_CONN_SHOP": json.dumps(shop)}
     write_project(root := tmp_path / "project", file, env)
@@ -48,8 +48,15 @@ def test_states_and_xcoms_equal_those_of_airflow_2(tmp_path, file, failing):
     run(root, sys.executable, "-m", "tests.acceptance.airflow_peer.on_grampus", root, result)
     ours = json.loads(result.read_text())["runs"]
     assert len(ours) == (HERE / file).read_text().count("with DAG(")
-    run(root, PYTHON, HERE / "reference_2.py", reference, *ours, **env)
-    theirs = json.loads(reference.read_text())
+
+    def ask_airflow():
+        run(root, PYTHON, HERE / "reference_2.py", reference, *ours, **env)
+        return json.loads(reference.read_text())
+
+    if file == "library_2.py":
+        theirs = recorded(ask_airflow, PYTHON, (file, "reference_2.py"), env, pytestconfig)
+    else:
+        theirs = ask_airflow()
     assert flattened(ours) == flattened(theirs)
     failed = {dag for dag in ours if ours[dag]["state"] != "success"}
     assert failed == failing
