@@ -254,7 +254,7 @@ class ReadyTask(Struct, frozen=True):
         on all of its workers."""
         if self.endpoint is None and self.needs is None:
             is_waiter = not (self.slots or self.depth)
-            is_apart = is_waiter or self.claims or self.owner or self.detour
+            is_apart = is_waiter or self.depth or self.claims or self.owner or self.detour
             if self.needs_special_worker or self.definitions or is_apart:
                 return PartialLine(
                     self.group, self.spark, self.notebook, self.environment, self.secrets,
