@@ -47,6 +47,7 @@ def add(
     task: str | None = None,
     trust_remote_code: bool = False,
     base_model: str | Path | None = None,
+    lenient: bool = False,
 ) -> str:
     """Adds a model version to the registry, and returns its name, such as `delay@3`.
 
@@ -58,7 +59,7 @@ def add(
             name, source, metrics=metrics, alias=alias, if_version=if_version, requires=requires,
             include=include, example=example, holdout=holdout, replaceable=replaceable,
             columns=columns, types=types, task=task, trust_remote_code=trust_remote_code,
-            base_model=base_model, target=target,
+            base_model=base_model, target=target, lenient=lenient,
         )  # fmt: skip
     return str(added)
 
