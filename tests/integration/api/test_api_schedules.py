@@ -244,7 +244,7 @@ def test_the_command_line_tells_the_time_of_the_zone(
     assert fired.startswith("2026-11-20 00:00:00 +01:00  running  run ")
     assert fired.endswith("0.2s")
     assert "missed" in missed
-    assert missed.endswith("3 ticks: too late, and missed is latest")
+    assert missed.endswith("3 ticks: too late")
     _, out, _ = grampus("ticks", "nightly", "--limit", "1", "-o", "json")
     (tick,) = json.loads(out)
     assert tick["local"] == "2026-11-20T00:00:00+01:00"

@@ -2,7 +2,7 @@
 The lines above `----` are executed, and the lines below it are the expected result.
 
     worker w1 [gpus=8] [type=H100] [slots=16] [memory=64] [cpu=16] [label=zone:a] [folder=nfs]
-        [address=127.0.0.1] [machine=m1] [uuids=w0] [unoffered=2] [release=7]
+        [address=127.0.0.1] [machine=m1] [uuids=w0] [unoffered=2]
     run r1: OPTIONS OF ITS TASK, AS YAML | service web: OPTIONS | apply x: OPTIONS
     end r1 [ok | failed | memory | cancelled] [on w1] | cancel r1 | explain r1 | queue
     wait 10s | leader | gone w1 | back w1 | drain w1 | gpu w1 0 broken | environment w1 ready
@@ -114,9 +114,7 @@ class Stage(World):
         gpus = tuple(Gpu(f"{owner}:{n}", n, kind, 80 * GIB) for n in range(int(has.get("gpus", 0))))
         self.workers[name] = [
             opening,
-            WorkerConnected(
-                session, definitions=int(has.get("release", DEFINITIONS_VERSION)), offer=offer
-            ),
+            WorkerConnected(session, definitions=DEFINITIONS_VERSION, offer=offer),
             GpusReported(session, gpus, int(has.get("unoffered", 0))),
         ]
         self.pending += [*self.workers[name][1:], EnvironmentsReported(session, {}, {})]

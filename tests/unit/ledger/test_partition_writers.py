@@ -12,7 +12,6 @@ from grampus.ledger.runs.dataset_rows import read_selectors
 from grampus.ledger.runs.graph_cache import make_graph
 from grampus.scheduler.core.inputs import WorkerConnected
 from grampus.scheduler.workers.given_datasets import read_assigned, read_datasets
-from tests.support.worlds.datasets_site import reader
 from tests.support.worlds.table_site import TableSite, reads
 from tests.support.worlds.writers_site import CALLER, WritersSite, writes
 from tests.unit.ledger.test_ledger_dataset_runs import cycle, reasons
@@ -84,14 +83,6 @@ def test_a_trial_does_not_wait_for_a_real_writer(site):
     site.trial("trial", writes("a/d=1"))
     site.lead()
     assert site.running() == ["first", "trial"]
-
-
-def test_an_earlier_worker_gets_no_partitioned_dataset(site):
-    site.finish("first")
-    site.pending.append(WorkerConnected(site.session, definitions=12))
-    site.begin("bare", reader(dataset="a"))
-    assert site.running() == []
-    assert "upgrade" in reasons(site, "bare")
 
 
 @pytest.mark.parametrize(

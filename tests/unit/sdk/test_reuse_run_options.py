@@ -113,15 +113,14 @@ def flow():
     assert ("`update` sets `RATES`" in found.why_unshared) == (reuse is not False)
 
 
-def ready(index, run="r", definitions=13, **fields):
-    return ReadyTask(run, index, 1, 0, "default", 1, 0, definitions=definitions, **fields)
+def ready(index, run="r", **fields):
+    return ReadyTask(run, index, 1, 0, "default", 1, 0, **fields)
 
 
 def test_one_step_of_the_same_run_follows_each_process():
     locations = InputLocations()
     locations.on_shared_step(LiveAttempt(7, 1, "r", 0, 1, 1, 1))
     assert not locations.holders(ready(1, run="other")).sessions
-    assert not locations.holders(ready(3, definitions=0)).sessions
     assert locations.holders(ready(1)) == locations.holders(ready(1)) == ([7], True)
     assert not locations.holders(ready(2)).sessions
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -138,7 +139,9 @@ def test_a_file_counts_when_its_size_has_not_changed(tmp_path: Path) -> None:
     with pytest.raises(NotYet, match=f"^no {path}$") as missing:
         look_for_file(action, scope, "")
     path.write_text("1")
-    with pytest.raises(StillGrows, match="has 1 bytes, and may still grow") as first:
+    with pytest.raises(
+        StillGrows, match="has 1 bytes, last changed .*, and may still grow"
+    ) as first:
         look_for_file(action, scope, str(missing.value))
     path.write_text("12")
     with pytest.raises(StillGrows, match="has 2 bytes") as second:
@@ -149,6 +152,7 @@ def test_a_file_counts_when_its_size_has_not_changed(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", ["a.csv", 'a "b"\\ é 𝄞: 1.csv'])
 def test_each_look_is_a_small_program(tmp_path: Path, name: str) -> None:
     path, output, seen = tmp_path / name, tmp_path / "output", ""
+    epoch = "1970-01-01 00:00:00.000 UTC"
 
     def look() -> tuple[int, object]:
         output.unlink(missing_ok=True)
@@ -158,12 +162,13 @@ def test_each_look_is_a_small_program(tmp_path: Path, name: str) -> None:
 
     for exception, text in (
         ("NotYet", f"no {path}"),
-        ("StillGrows", f"{path} has 0 bytes, and may still grow"),
+        ("StillGrows", f"{path} has 0 bytes, last changed {epoch}, and may still grow"),
     ):
         names = (exception, "NotYet", "Exception")
         assert look() == (NOT_YET_EXIT, ReportedError(text, names))
         assert path_in(text) == str(path)
         path.touch()
+        os.utime(path, (0, 0))
         seen = text
     code, found = look()
     assert code == 0
