@@ -181,7 +181,6 @@ def test_finished_work_keeps_the_process(user):
     assert (chain.counts(), chain.warnings()) == ([0, 1, 2, 3, 4], [])
 
 
-@pytest.mark.rotates("top", "body", "results", every=3)
 @pytest.mark.parametrize(
     ("top", "body", "results"),
     [
@@ -248,7 +247,6 @@ def test_cached_functions_that_leave_nothing_behind_keep_the_process(user):
     assert (chain.results(), chain.counts()) == (["a", "a"], [0, 1])
 
 
-@pytest.mark.rotates("top", "step", every=2)
 @pytest.mark.parametrize(
     ("top", "step"),
     [
@@ -295,7 +293,6 @@ def test_an_import_works_while_another_thread_is_importing(user):
 FROZEN = "import dataclasses\n@dataclasses.dataclass(frozen=True)\nclass No(Exception): pass\n"
 
 
-@pytest.mark.rotates("top", "body", every=2)
 @pytest.mark.parametrize(
     ("top", "body"),
     [

@@ -210,11 +210,6 @@ COVERED = {
 }
 
 
-#: Each way to start has a case here, and so has each of `COVERED`. The other options take turns.
-ALWAYS = "params json-input pickled-input reuse run cache harmful-code untested-library".split()
-
-
-@pytest.mark.rotates("name", always=[*ALWAYS, *COVERED], every=3)
 @pytest.mark.parametrize("name", [pytest.param(x, marks=COVERED.get(x, ())) for x in CASES])
 def test_a_worker(client, tmp_path, name):
     case, results = CASES[name], []
