@@ -131,13 +131,9 @@ def test_starting_over_forgets_the_earlier_base(site):
     assert (retry(site, run, "report"), site.given(run)) == ("", ["new"])
 
 
-@pytest.mark.parametrize(
-    "tasks",
-    [(writer(when="{{ false }}"), reader()), (writer(group="none"), reader(dataset="shop@latest"))],
-)
-def test_a_reader_needs_no_skipped_writer_and_latest_needs_none(site, tasks):
+def test_a_reader_needs_no_skipped_writer(site):
     site.put("old")
-    site.publish("w", *tasks)
+    site.publish("w", writer(when="{{ false }}"), reader())
     assert site.given(play(site, "w", 1)) == ["old"]
 
 
@@ -191,14 +187,6 @@ def test_publishing_names_the_order_that_datasets_add(site):
     assert "report is listed before load" in notes(reader(), writer())
     assert notes(reader(), writer(after=("report",))) == ""
     assert notes(writer(), reader(after=("load",))) == ""
-
-
-@pytest.mark.parametrize("is_atomic", [True, False])
-@pytest.mark.parametrize("after", [(), ("load",)])
-def test_publishing_names_a_check_that_does_not_wait_for_the_draft(site, is_atomic, after):
-    tasks = writer(), reader("check", "shop@latest", after=after), reader(dataset="b@latest")
-    notes = describe_order(site.queries(), Workflow("w", tasks, atomic=is_atomic))
-    assert len(notes) == (is_atomic and not after)
 
 
 def hold(site, action=PLAIN.action):

@@ -19,7 +19,7 @@ PAGES = [
 @pytest.fixture(scope="module")
 def files() -> list[str]:
     found: list[Path] = []
-    for folder in ("src", "tests", "benchmarks", "docs", "console/src", "raft/src"):
+    for folder in ("src", "tests", "benchmarks", "docs", "scripts", "console/src", "raft/src"):
         found += (path.relative_to(ROOT) for path in (ROOT / folder).rglob("*.*"))
     return [f"/{path}" for path in found]
 

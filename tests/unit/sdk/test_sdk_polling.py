@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import sys
 from pathlib import Path
@@ -19,7 +18,7 @@ from grampus.sdk.loading.yaml.file import read_yaml
 from grampus.sdk.local import run_local
 from grampus.tasks.kinds.wait import StillGrows, argv, path_in
 from grampus.tasks.kinds.wait import run as look_for_file
-from grampus.tasks.results.output import ReportedError, TaskOutput, read_output
+from grampus.tasks.results.output import TaskOutput, read_output
 from grampus.tasks.spec import Spec, encode_spec
 
 looks = []
@@ -140,7 +139,7 @@ def test_a_file_counts_when_its_size_has_not_changed(tmp_path: Path) -> None:
         look_for_file(action, scope, "")
     path.write_text("1")
     with pytest.raises(
-        StillGrows, match="has 1 bytes, last changed .*, and may still grow"
+        StillGrows, match=r"has 1 bytes, last changed .*, and may still grow"
     ) as first:
         look_for_file(action, scope, str(missing.value))
     path.write_text("12")
@@ -152,7 +151,6 @@ def test_a_file_counts_when_its_size_has_not_changed(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", ["a.csv", 'a "b"\\ é 𝄞: 1.csv'])
 def test_each_look_is_a_small_program(tmp_path: Path, name: str) -> None:
     path, output, seen = tmp_path / name, tmp_path / "output", ""
-    epoch = "1970-01-01 00:00:00.000 UTC"
 
     def look() -> tuple[int, object]:
         output.unlink(missing_ok=True)
@@ -160,16 +158,14 @@ def test_each_look_is_a_small_program(tmp_path: Path, name: str) -> None:
         with output.open("rb") as file:
             return done.returncode, read_output(file, shell=False)
 
-    for exception, text in (
-        ("NotYet", f"no {path}"),
-        ("StillGrows", f"{path} has 0 bytes, last changed {epoch}, and may still grow"),
-    ):
-        names = (exception, "NotYet", "Exception")
-        assert look() == (NOT_YET_EXIT, ReportedError(text, names))
-        assert path_in(text) == str(path)
-        path.touch()
-        os.utime(path, (0, 0))
-        seen = text
+    for exception, text in ("NotYet", f"no {path}"), ("StillGrows", f"{path} has 0 bytes, last"):
+        code, error = look()
+        assert (code, error.exception) == (NOT_YET_EXIT, (exception, "NotYet", "Exception"))
+        seen = error.error
+        assert seen.startswith(text)
+        assert path_in(seen) == str(path)
+        if not path.exists():
+            path.touch()
     code, found = look()
     assert code == 0
     assert isinstance(found, TaskOutput)

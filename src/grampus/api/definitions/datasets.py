@@ -31,7 +31,7 @@ from grampus.ledger.deployments.dataset_writers import (
 )
 from grampus.ledger.deployments.queries import source_of, version_before
 from grampus.ledger.reservations.queries import list_reservations
-from grampus.ledger.runs.dataset_flow.ordering import Ordering, plan_ordering
+from grampus.ledger.runs.dataset_flow.ordering import plan_ordering
 from grampus.ledger.runs.graph_cache import make_graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
@@ -177,27 +177,11 @@ def describe_order(queries: RunQueries, workflow: Workflow) -> list[str]:
         f" data, add {graph.label(each.task)} to `after` of {graph.label(each.writer)}"
         for each in islice(find_early_readers(graph.rules, ordering.usages), _MAX_NAMED)
     ]
-    if workflow.atomic:
-        notes += islice(_describe_early_checks(ordering), _MAX_NAMED)
     nearest = {each.task: each.writer for each in reversed(ordering.orders)}
     pairs = [f"{graph.label(task)} after {graph.label(nearest[task])}" for task in sorted(nearest)]
     if pairs:
         notes.append(f"tasks that share a dataset run in order: {listed(pairs, _MAX_NAMED)}")
     return notes
-
-
-def _describe_early_checks(ordering: Ordering) -> Iterator[str]:
-    graph, last_writer = ordering.graph, dict[str, int]()
-    for index in graph.rules.order():
-        for name in sorted(graph.latest_of(index).intersection(graph.task(index).reads)):
-            writer = last_writer.get(name)
-            if writer is not None and not ordering.ancestors[index] >> writer & 1:
-                yield (
-                    f"{graph.label(index)} reads {name}@latest, so it doesn't wait for"
-                    f" {graph.label(writer)}. To check what the run will publish, remove @latest"
-                )
-        if index in ordering.usages:
-            last_writer.update(dict.fromkeys(ordering.usages[index].writes, index))
 
 
 def _hidden(code: Code, folder: str, index: Index) -> Iterator[str]:
