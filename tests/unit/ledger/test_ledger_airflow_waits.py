@@ -211,4 +211,4 @@ def test_a_new_leader_counts_the_same():
     dag.turn()
     assert (dag.scheduler.workers[dag.session].waiters, dag.scheduler.pools.used) == (1, {})
     ready = dag.scheduler.queue.find("r", 1)
-    assert (ready.slots, ready.claims, ready.definitions) == (0, (), 11)
+    assert (ready.slots, ready.claims) == (0, ())

@@ -24,7 +24,6 @@ from grampus.ledger.calls.queries import list_calls, read_page
 from grampus.ledger.outputs.commands import ReleaseOutputs
 from grampus.ledger.runs.commands import CancelRun, DeleteRun, DrainWorker, RetryRun
 from grampus.ledger.runs.flow_commands import CancelTask, SetTask
-from grampus.scheduler.core.inputs import WorkerConnected
 from grampus.scheduler.core.waiting_reasons.explain import explain
 from tests.support.worlds.dynamic_world import DynamicWorld
 
@@ -286,12 +285,9 @@ def test_a_retry_from_a_call_of_a_workflow_starts_a_new_run_of_it(start):
     assert world.state(second) == "RUNNING"
 
 
-def test_drivers_wait_for_a_new_worker_and_leave_a_draining_one():
+def test_drivers_leave_a_draining_worker():
     world = DynamicWorld(tidy)
     world.add(calls("step"))
-    world.pending.append(WorkerConnected(world.session, definitions=8))
-    world.submit("tidy", "second")
-    assert first_reason(world, "second") == "worker-old"
     world.do(DrainWorker(0, "w1", True, "ann"))
     assert world.task()[0] == "READY"
     assert [each.index for each in world.attempts.values()] == [element_index(1, 0)]

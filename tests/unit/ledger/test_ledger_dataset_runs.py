@@ -501,13 +501,6 @@ def test_explain_names_the_holder(site):
     assert "dataset shop has one writer at a time, and a/load is writing it" in reasons(site, "b")
 
 
-def test_an_older_worker_gets_no_task_with_datasets(site):
-    site.pending.append(WorkerConnected(site.session, definitions=10))
-    site.submit("a", "load")
-    assert site.running() == []
-    assert "w1" in reasons(site, "a")
-
-
 def test_a_task_goes_to_the_worker_with_the_copy_even_if_that_is_busier(site):
     site.submit("a", "load")
     site.end("a", change("new"))

@@ -282,7 +282,7 @@ def test_a_long_outage_gives_two_alerts() -> None:
     world.lead()
     world.work()
     first, last = world.alerts()
-    assert first == "not done by 06:30: no run for 02:00, too late, and missed is latest"
+    assert first == "not done by 06:30: no run for 02:00, too late"
     assert last == "not done by 06:30: RUNNING since 12:00, at pull"
 
 

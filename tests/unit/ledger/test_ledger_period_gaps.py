@@ -158,7 +158,7 @@ def test_both_options_exclude_each_other():
 
 
 def skip_noon(world, task):
-    world.add("load", Schedule("0 6,12,18 21 * *", tz="Europe/Paris"), task)
+    world.add("load", Schedule("0 6,12,18 21 * *", tz="Europe/Paris", overlap="skip"), task)
     for time in ("13:00", "19:00"):
         world.until(f"11-21 {time}")
         world.finish()

@@ -97,7 +97,7 @@ def test_the_newest_run_of_each_day_decides_even_after_retention(world, target):
     world.add("ods", HOURLY)
     world.fail(world.run_for("ods", "11-01 08:00"))
     world.run("ods", "11-01 16:00", "11-02 08:00")
-    world.add("report", at(3), *waiting(target, period="last_2_days"))
+    world.add("report", at(3), *waiting(target, period="last_2_days", newest=True))
     world.fail(failed := world.run_for("ods", "11-02 16:00"))
     world.run("ods", "11-02 00:00")
     for each in world.of("ods"):
@@ -129,7 +129,7 @@ def test_sub_runs_and_manual_runs_count_and_outdate(world, target):
 
 def test_a_task_is_enough_and_later_runs_of_today_outdate_nothing(world):
     world.add("ods", HOURLY, LOAD, Task("slow", Shell("x"), after=("load",)))
-    world.add("report", at(9), *waiting("ods/load", period="today"))
+    world.add("report", at(9), *waiting("ods/load", period="today", newest=True))
     run = world.run_for("report", "11-02 09:00")
     world.end_run(ods := world.run_for("ods", "11-02 08:00"))
     assert (world.state(ods), world.ready(run)[0]) == ("RUNNING", "SUCCEEDED")
@@ -154,7 +154,9 @@ def test_a_day_is_not_done_in_the_middle_of_its_backfill(world):
 def test_allow_missing_still_waits_for_a_run_that_is_coming(world, target):
     world.add("ods", at(14))
     world.add("dwd", Schedule(after=("ods",), tz="Europe/Paris", overlap="allow"))
-    world.add("report", at(3), *waiting(target, period="this_week", allow_missing=True))
+    world.add(
+        "report", at(3), *waiting(target, period="this_week", newest=True, allow_missing=True)
+    )
     run = world.run_for("report", "11-20 03:00")
     world.until("11-20 14:00")
     world.finish()
@@ -286,7 +288,9 @@ def test_a_reader_gets_what_the_sub_run_of_its_day_has_published(target, atomic)
     site.publish("ods", writer())
     check = Task("check", Shell("x"), after=("all",))
     site.publish("night", Task("all", StartWorkflow("ods")), check, atomic=atomic)
-    site.publish("report", waiting(target, period="today")[0], reader(after=("ready",)))
+    site.publish(
+        "report", waiting(target, period="today", newest=True)[0], reader(after=("ready",))
+    )
     report, outcomes = site.start("report", tick("11-01 09:00")), []
     for day in ("11-01", "11-02"):
         night = play(site, "night", tick(f"{day} 03:00"))
@@ -322,7 +326,7 @@ def test_a_day_needs_the_last_report_of_a_workflow_that_has_not_moved(world, was
     world.add("ods", None if was_placeholder else paused)
     world.accept("ods", "2026-11-01", "2026-11-02T08:00")
     world.add("ods", paused)
-    world.add("report", at(3), *waiting("ods", period="last_2_days"))
+    world.add("report", at(3), *waiting("ods", period="last_2_days", newest=True))
     run = world.run_for("report", "11-03 03:00")
     assert "--from 2026-11-02T16:00 " in world.ready(run)[1]
     follow_advice(world, world.ready(run)[1])

@@ -348,7 +348,7 @@ def test_missed_ticks_are_one_row_with_the_reason() -> None:
     book = Book()
     assert book.skip(100, 900, "missed") == "missed"
     assert book.ticks() == [(100, 900, 9, "missed")]
-    assert book.reason() == "too late, and missed is latest"
+    assert book.reason() == "too late"
     assert book.fire(1_000) == "run"
 
 

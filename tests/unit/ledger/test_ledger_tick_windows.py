@@ -22,6 +22,7 @@ from grampus.ledger.runs.commands import (
 from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.runs.previous_release.worker_needs import needed_for_task
 from grampus.ledger.tick_windows import rows
+from grampus.ledger.tick_windows.rows import covered_before
 from tests.support.worlds.coverage_world import CATCHING_UP, Loads
 from tests.support.worlds.dates_world import ADMIN, tick
 from tests.support.worlds.deadline_world import DAY
@@ -134,7 +135,7 @@ def test_accepted_dates_count_once_they_leave_no_gap(world):
     assert covered_at(world, "11-08") == tick("11-01 02:00")
     active = world.by_hand("2026-11-03")
     world.accept("load", "2026-11-02", "2026-11-03")
-    assert covered_at(world, "11-08") == tick("11-02 02:00")
+    assert covered_before(world.ledger.database, "load", tick("11-08 02:00")) == tick("11-02 02:00")
     world.end_run(active)
     assert covered_at(world, "11-08") == tick("11-05 02:00")
 
