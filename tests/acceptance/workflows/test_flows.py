@@ -203,3 +203,13 @@ def test_an_imported_job_is_stored_like_one_that_is_posted(ground, client) -> No
     assert done.returncode == 0, done.stderr
     client.apply(folder / "dump.yaml")
     assert not post(ground, client.workflow("dump").definition)["created"]
+
+
+def test_a_held_version_says_so_wherever_it_is_met(ground, client) -> None:
+    post(ground, AS_JSON | {"name": "old", "held": "its window has moved"})
+    assert "held      its window has moved" in ground.cli("workflow", "show", "old").stdout
+    until(lambda: "held_workflow" in {each.kind for each in client.cluster().conditions})
+    post(ground, AS_JSON | {"name": "old"})
+    until(lambda: "held_workflow" not in {each.kind for each in client.cluster().conditions})
+    done = ground.cli("workflow", "rollback", "old")
+    assert "old is held since the upgrade" in done.stdout + done.stderr

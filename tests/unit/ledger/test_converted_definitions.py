@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from grampus.api.definitions.dropped_options import describe_dropped_options
 from grampus.api.definitions.schedule_changes import describe_schedule_changes
+from grampus.api.deployments.differences import definition_diff
 from grampus.domain.health.work_rules import judge_held
 from grampus.domain.previous_release import with_marks
 from grampus.domain.workflow import (
@@ -30,6 +31,8 @@ from grampus.ledger.runs.commands import ApplyWorkflow2, SubmitRun, pack_definit
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.work.dated_reads import find_dated_reads
 from grampus.ledger.topics.commands import FireEvent, PublishEvent, SettleEvents
+from grampus.sdk.loading.yaml.dump import dump
+from grampus.sdk.loading.yaml.file import read_yaml
 from tests.support.worlds import deadline_world
 from tests.support.worlds.datasets_site import change, reader, writer
 from tests.support.worlds.table_site import TODAY, TableSite, reads, writes
@@ -318,6 +321,16 @@ def test_the_events_of_a_held_workflow_are_kept_for_a_replay(site):
     site.publish("w", PLAIN, schedule=Schedule(event="orders"))
     assert site.do(SettleEvents(site.now, "w", event, event, False, "ann")) == [event]
     assert site.do(replace(fire, at=site.now, version=2)) == "run"
+
+
+def test_a_diff_and_a_plan_show_the_hold_that_a_deployment_ends():
+    new = Workflow("w", (PLAIN,), schedule=per())
+    held = convert(new.content())
+    assert "-# w is held since the upgrade" in definition_diff(held, new)
+    assert read_yaml(dump(held), "w.yaml")[0][0].workflow.held == ""
+    (note,) = describe_dropped_options(held, new)
+    assert note.startswith("w is no longer held")
+    assert "run its last date again" in note
 
 
 def test_a_rollback_to_a_held_version_is_held_too(site):

@@ -15,6 +15,8 @@ from grampus.domain.workflow import Schedule, Task, Wait, Workflow
 
 def describe_dropped_options(old: Workflow, new: Workflow) -> list[str]:
     changes: list[str] = []
+    if old.held and not new.held:
+        changes.append(f"{new.name} is no longer held. The reason was that {old.held}")
     schedules = schedules_of(old)
     for name, schedule in schedules_of(new).items():
         if name in schedules:
@@ -42,10 +44,10 @@ def _of_task(old: Task, new: Task) -> Iterator[str]:
     for name in written_by(new):
         if name in written_as_latest(old) - written_as_latest(new):
             yield (
-                f"it drops `{name}{LATEST}`, so a date that runs again starts without its earlier"
+                f"{new.name} drops `{name}{LATEST}`, so a date that runs again starts without its earlier"
                 f" writes to {name}"
             )
     could_empty = {use.dataset for use in uses_of(old) if use.allows_empty}
     for use in uses_of(new):
         if use.is_write and use.dataset in could_empty and not use.allows_empty:
-            yield f"it drops `allow_empty`, so a task fails if it would empty {use.dataset}"
+            yield f"{new.name} drops `allow_empty`, so it may not empty {use.dataset}"

@@ -398,6 +398,8 @@ def _print(info: WorkflowInfo, paused_schedules: str) -> None:
         note(f"{info.name} is a service: see grampus service show {info.name}")
     marks = f"{', a trial: not published' if info.trial else ''}{', PAUSED' if info.paused else ''}"
     print(f"workflow  {info.name}, version {info.version}{marks}{until_text(info.paused_until)}")
+    if held := spec.get("held"):
+        print_line(f"held      {held}. Then deploy it again")
     for line in spec.get("description", "").splitlines():
         print_line(f"          {line}")
     if info.owners:

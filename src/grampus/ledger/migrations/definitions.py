@@ -147,7 +147,8 @@ def _find_old_periods(stored: Fields) -> Iterator[str]:
     if any("per" in each and not each.get("tick_rules") for each in schedules_in(stored)):
         yield (
             "the window of a schedule with `per` is now its own period, and no longer the one"
-            " before it. Check how its tasks use `tick.start` and `tick.end`"
+            " before it. Check how its tasks use `tick.start` and `tick.end`. If they do, also run"
+            " its last date again after the deployment, because no run has covered that period"
         )
 
 

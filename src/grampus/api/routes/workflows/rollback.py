@@ -23,6 +23,7 @@ from grampus.api.schemas.workflows.deployments import (
     WorkflowRollbackAnswer,
     WorkflowRollbackRequest,
 )
+from grampus.domain.definition.held import describe_hold
 from grampus.domain.definition.origin import Checkout
 from grampus.domain.required_version import required_apply_version
 from grampus.errors import Refused
@@ -72,6 +73,7 @@ async def roll_back(
     source = await backend.reads.query(source_of, name)
     deployment = f"the next deployment of {source}" if source else "applying its file again"
     notes = [
+        describe_hold(workflow),
         f"{deployment} replaces this version: to keep it, revert the change in your files too",
         await remarks_on(backend, workflow, False, rights.visible, at),
         await backend.reads.query(describe_package_changes, name, view.version),

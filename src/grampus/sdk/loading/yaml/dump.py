@@ -4,6 +4,7 @@ bundle."""
 from __future__ import annotations
 
 import re
+import textwrap
 from collections import Counter
 from typing import Any
 
@@ -11,6 +12,7 @@ import msgspec
 import yaml
 
 from grampus.domain.cluster.lease import KEEP
+from grampus.domain.definition.held import describe_hold
 from grampus.domain.graph import references_of
 from grampus.domain.model import ModelReference
 from grampus.domain.resources.booking import WHOLE_GPU
@@ -93,7 +95,8 @@ def dump(workflow: Workflow, replicas: int | None = None) -> str:
         width=100,
         default_flow_style=False,
     )
-    return text
+    hold = textwrap.wrap(describe_hold(workflow), 98)
+    return "".join(f"# {line}\n" for line in hold) + text
 
 
 def _service(workflow: Workflow, replicas: int | None) -> dict[str, Any]:
