@@ -170,6 +170,7 @@ def test_a_refused_transaction_changes_nothing(book: Book) -> None:
 
 def test_limits_the_size_of_the_key_space(book: Book, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(keyspace, "MAX_KEYSPACE_BYTES", 1000)
+    monkeypatch.setattr(limits, "MAX_USERS_BYTES", 1000)
     assert book.put("/a", "x" * 400) == Written(1)
     assert book.put("/b", "x" * 500).code == "no-space"
     book.ask(Delete(1, b"/a"))

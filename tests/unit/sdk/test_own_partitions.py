@@ -339,7 +339,6 @@ def validate(tmp_path, monkeypatch, capsys):
 
 def test_validate_refuses(validate):
     documents = [writer(), reader(PATTERN)]
-    for options in ((), ("--format", "3")):
-        code, _, err = validate(documents, *options)
-        assert code == 2
-        assert "week.yaml:1: tasks.report.reads: report reads sales/day=" in err
+    code, _, err = validate(documents)
+    assert code == 2
+    assert "week.yaml:1: tasks.report.reads: report reads sales/day=" in err

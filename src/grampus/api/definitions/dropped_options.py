@@ -44,8 +44,8 @@ def _of_task(old: Task, new: Task) -> Iterator[str]:
     for name in written_by(new):
         if name in written_as_latest(old) - written_as_latest(new):
             yield (
-                f"{new.name} drops `{name}{LATEST}`, so a date that runs again starts without its earlier"
-                f" writes to {name}"
+                f"{new.name} drops `{name}{LATEST}`, so a date that runs again starts without its"
+                f" earlier writes to {name}"
             )
     could_empty = {use.dataset for use in uses_of(old) if use.allows_empty}
     for use in uses_of(new):
