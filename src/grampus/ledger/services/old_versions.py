@@ -22,6 +22,7 @@ def forget_version(tx: RunTransaction, run: str) -> None:
         (run,),
     )
     if found is not None:
-        if found[1] != find_predecessor(tx, found[0]):
-            workflow_rows.delete_old_service_version(tx.db, *found, KEPT_VERSIONS)
-        tx.forget_graph(*found)
+        service, version = found
+        if version != find_predecessor(tx, service):
+            workflow_rows.delete_old_service_version(tx.db, service, version, KEPT_VERSIONS)
+        tx.forget_graph(service, version)
