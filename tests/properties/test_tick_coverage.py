@@ -67,7 +67,13 @@ class History:
         name, schedule = self.chance.choice(["", "", "a", "b"]), self.chance.choice(SCHEDULES)
         self.world.plan_by({name: schedule} if name else schedule, self.task, **more)
 
+    def make_room(self):
+        """A workflow that loads from `tick.covered` runs once at a time."""
+        while self.task is CATCHING_UP and self.active:
+            self.chance.choice([self.succeed, self.fail])()
+
     def next_tick(self):
+        self.make_room()
         tick = self.schedule().next_tick
         self.world.go(tick + 1, 99 * HOUR)
         run = self.schedule().last.run
@@ -91,11 +97,13 @@ class History:
             self.failed.append(run)
 
     def retry(self):
+        self.make_room()
         if (run := self.take(self.failed)) and not self.is_covered(self.runs[run][0]):
             self.world.retry(run)
             self.active.append(run)
 
     def rerun(self):
+        self.make_room()
         tick = self.chance.choice(list(self.starts))
         if not self.is_covered(tick):
             when = datetime.fromtimestamp(tick / 1000, UTC).isoformat()
@@ -107,6 +115,7 @@ class History:
         return any(tick and end and since and since < tick < end for end, since in loads)
 
     def without_tick(self):
+        self.make_room()
         self.started(self.world.by_hand(), None)
 
     def pause(self):

@@ -184,7 +184,7 @@ def test_events_start_runs_in_order_or_say_why_not(tmp_path: Path) -> None:
         assert outcomes == [("skipped", 2), ("run", 1), ("failed", 1), ("run", 1), ("failed", 1)]
         assert "`where` is false" in ticks[0]["reason"]
         assert not ticks[0]["by_overlap"]
-        assert "'>' not supported" in ticks[2]["reason"], "a form has texts"
+        assert "is compared with a number" in ticks[2]["reason"], "a form has texts"
         runs = [(await node.reads.query(RunQueries.run, each["run"])) for each in ticks[1::2]]
         assert [run.params for run in runs if run] == [{"n": 7}, {"n": 9}]
 
