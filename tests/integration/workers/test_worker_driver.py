@@ -526,7 +526,10 @@ def test_a_stop_says_which_ends_no_server_has_confirmed(
 
 
 @pytest.mark.parametrize("slots", [4])
-def test_many_attempts_run_and_each_is_reported_once(tmp_path: Path, slots: int) -> None:
+def test_many_attempts_run_and_each_is_reported_once(tmp_path, monkeypatch, slots) -> None:
+    # On a slow machine, the worker would rightly return those that wait for over a second.
+    monkeypatch.setattr("grampus.worker.core.waiting_attempts.MAX_WAIT_MS", 60_000)
+
     async def story(scene: Scene) -> None:
         server = scene.server
         for n in range(1, 101):
