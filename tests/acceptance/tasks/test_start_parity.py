@@ -116,7 +116,7 @@ CASES = {
 }
 #: The options that no case sets, and why.
 ELSEWHERE = {
-    "every case has them": "name action after strict",
+    "every case has them": "name action after",
     "they decide whether and where a task runs, and its process doesn't see them": (
         "either failed ended when optional cleanup map max_parallel max_failed pool pools labels"
     ),
