@@ -123,7 +123,7 @@ def read_bucket_problems(queries: RunQueries) -> dict[str, str]:
 
 
 def read_held(queries: RunQueries, among: Collection[str] | None) -> dict[str, str]:
-    """Returns why the newest version is held, for those of these workflows, or of all, whose is."""
+    """Returns the reason for each held workflow. `among` limits the search to these names."""
     only = "1" if among is None else "w.name IN (SELECT value FROM json_each(?))"
     rows = queries.database.query(
         "SELECT w.name, CAST(v.content AS TEXT) ->> 'held'"
