@@ -12,6 +12,7 @@ from google.protobuf.json_format import MessageToDict
 from mlflow import MlflowClient
 from mlflow.entities import Dataset, DatasetInput, Metric, Param, RunTag
 from mlflow.exceptions import MlflowException
+from mlflow.tracking._tracking_service import utils
 
 KEYS = ["loss", "loss", "auc", "a b/c", "größe", "Loss", "bad*name"]
 NUMBERS = [0.0, 0.1 + 0.2, -1.5, 7.0, 5e-324, 1e300, math.nan, math.inf, -math.inf]
@@ -42,6 +43,8 @@ class Calls:
         self.new_model(self.experiments[0], self.runs[0])
 
     def connect(self, uri: str) -> None:
+        # For as long as its process lives, MLflow sends a run's artifacts to the first address.
+        utils._artifact_repos_cache.clear()
         self.client = MlflowClient(uri, uri)
 
     def new_experiment(self, name):
