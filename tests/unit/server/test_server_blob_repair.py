@@ -104,7 +104,8 @@ async def test_it_fetches_what_is_named_and_outside_the_bucket(tmp_path):
 
 
 @looped
-async def test_a_file_is_lost_only_once_every_server_has_denied_it(tmp_path):
+async def test_a_file_is_lost_only_once_every_server_has_denied_it(tmp_path, caplog):
+    caplog.set_level("INFO", "grampus.blobs")
     cluster = Cluster(tmp_path)
     cluster.store(b"nobody has it")
     cluster.down = {3}
@@ -118,6 +119,7 @@ async def test_a_file_is_lost_only_once_every_server_has_denied_it(tmp_path):
     cluster.store(b"nobody has it", 2)
     async with cluster.running():
         cluster.down = set()
+        await until(lambda: "fetched 1 stored file from other servers" in caplog.text)
         await until(lambda: cluster.is_complete() and not cluster.repair.report().lost)
 
 
