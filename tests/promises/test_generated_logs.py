@@ -56,9 +56,9 @@ def release(tmp_path_factory):
     return unpack_program(NEWEST, tmp_path_factory.mktemp("release"))
 
 
-def generated_by(release, seed):
+def generated_by(release, seed, stories):
     """Returns the entries of each story."""
-    wanted = {story: (story, RELEASED, seed, length) for story, length in STORIES.items()}
+    wanted = {story: (story, RELEASED, seed, STORIES[story]) for story in stories}
     done = subprocess.run(
         [sys.executable, "-c", GENERATE, release],
         input=msgspec.msgpack.encode(list(wanted.values())),
@@ -71,8 +71,8 @@ def generated_by(release, seed):
     return dict(zip(wanted, logs, strict=True))
 
 
-def compare(release, seed):
-    for story, entries in generated_by(release, seed).items():
+def compare(release, seed, stories=STORIES):
+    for story, entries in generated_by(release, seed, stories).items():
         assert sum(each.is_accepted for each in entries) > len(entries) / 2, story
         with closing(RecordingLedger()) as today:
             for index, released in enumerate(entries, 1):
@@ -80,8 +80,11 @@ def compare(release, seed):
                 assert today.entries[-1] == released, f"{story} {index}: {tag_of(released.command)}"
 
 
-def test_generated_commands_have_the_effects_that_they_had_in_the_release(release):
-    compare(release, seed=0)
+@pytest.mark.rotates("part")
+@pytest.mark.parametrize("part", range(4))
+def test_generated_commands_have_the_effects_that_they_had_in_the_release(release, part):
+    """The recorded logs, which always run, have every command too."""
+    compare(release, 0, list(STORIES)[part::4])
 
 
 @pytest.mark.more_seeds

@@ -155,6 +155,7 @@ def test_a_crash_at_any_step_leaves_the_old_ledger_or_the_new_one(archive, tmp_p
         assert (content(kept / "ledger/ledger.db"), entries(kept / "log")) == old
 
 
+@pytest.mark.rotates("archive")
 @pytest.mark.parametrize("archive", [NODE, SERVER])
 def test_a_full_disk_changes_nothing(archive, tmp_path):
     before = state(folder := unpack(archive, tmp_path))
@@ -194,6 +195,7 @@ def test_a_node_reports_its_migration_at_the_default_log_level(tmp_path, caplog)
     assert str(folder / BEFORE_UPGRADE) in caplog.text
 
 
+@pytest.mark.rotates("archive")
 @pytest.mark.parametrize("archive", [NODE, SERVER])
 def test_a_migrated_ledger_stays_private(archive, tmp_path):
     migrate(folder := unpack(archive, tmp_path))
@@ -281,6 +283,7 @@ def test_an_old_node_founds_a_cluster_with_its_tail(tmp_path):
     assert b"/rounds/third" in keys(folder)
 
 
+@pytest.mark.rotates("archive")
 @pytest.mark.parametrize("archive", ["09e5bd9/node-tail", NODE])
 def test_a_lost_ledger_is_rebuilt_from_an_old_log_with_the_same_care(archive, tmp_path):
     ledger_file(folder := unpack(archive, tmp_path)).unlink()

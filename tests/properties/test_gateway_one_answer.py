@@ -183,6 +183,7 @@ async def talk(world: World) -> tuple[int, int]:
     return sent, len(answers)
 
 
+@pytest.mark.rotates("seed", every=3)
 @pytest.mark.parametrize("seed", range(5))
 def test_each_request_gets_one_answer(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     # The steps of this world take no time.

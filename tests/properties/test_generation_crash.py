@@ -29,13 +29,14 @@ from grampus.server.bootstrap.founding import (
 from grampus.storage.generation import Generation
 from grampus.storage.wal.log import DurableLog
 from grampus.storage.wal.record import CHANGE_V2, Entry, HardState
+from tests.support.examples import examples
 from tests.support.simulators.world.disk import SimDisk
 from tests.support.simulators.world.world import PowerCut
 
 ME = Member(7, "a", "127.0.0.1", 8470, 8471)
 MEMBERS = Members(conf=([7, 8], [], [], [], False), servers=(ME,))
 #: Which pending changes a power failure may keep.
-WAYS = 4
+WAYS = examples(2)
 NEW = (40, 3)
 
 

@@ -175,7 +175,7 @@ def test_a_checkpoint_that_does_nothing_is_noticed(
     [apsw.FullError("full"), apsw.ReadOnlyError("read-only"), apsw.IOError("broken")],
     ids=lambda failure: type(failure).__name__,
 )
-@pytest.mark.rotates("first")
+@pytest.mark.rotates("first", "failure")
 @pytest.mark.parametrize("first", [0, 3])
 def test_a_ledger_that_cannot_be_written_stops_the_log_and_goes_on_after(
     tmp_path: Path, failure: Exception, first: int

@@ -104,6 +104,7 @@ def test_failures_of_one_workflow_with_pauses_are_told_one_by_one() -> None:
     assert max(delays(ends, play(ends))) < 11
 
 
+@pytest.mark.rotates("pause")
 @pytest.mark.parametrize("pause", [3, 9, 25, 70])
 def test_successes_delay_no_failure(pause: int) -> None:
     failures = [End(at, "bad") for at in (100, 250, 400)]
@@ -111,6 +112,7 @@ def test_successes_delay_no_failure(pause: int) -> None:
     assert max(delays(ends, play(ends))) < 11
 
 
+@pytest.mark.rotates("workflows", "length")
 @pytest.mark.parametrize(("workflows", "length"), [(1, 2), (1, 55), (40, 75), (500, 75)])
 def test_a_burst_is_one_message_and_one_at_its_end(workflows: int, length: int) -> None:
     ends = [End(5 + length * n / 500, f"w{n % workflows}") for n in range(500)]

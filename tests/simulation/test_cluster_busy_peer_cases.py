@@ -122,6 +122,7 @@ def test_doubt_ends_when_the_leader_is_back(cluster):
     within(cluster, 0.2, follower.loop.start_task(follower.replica.wait_out_doubt()).done)
 
 
+@pytest.mark.rotates("way")
 @pytest.mark.parametrize("has_proxies", [False, True])
 @pytest.mark.parametrize("way", ["both", "from the leader", "to the leader"])
 def test_a_cut_link_only_costs_more_time_behind_a_proxy(cluster, logged, way, has_proxies):

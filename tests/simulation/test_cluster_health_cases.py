@@ -95,6 +95,7 @@ def has_true_time(cluster: SimCluster, server: SimServer) -> bool:
     return abs(server.vitals.clock.now() - cluster.world.now()) < 1_000
 
 
+@pytest.mark.rotates("skew", "text")
 @pytest.mark.parametrize(("skew", "text"), [(HOUR, "1h ahead of"), (-90_000, "1m30s behind")])
 def test_a_leader_whose_clock_jumps_holds_at_once_and_hands_over(cluster, skew, text):
     odd, one, other = roles(cluster)
@@ -118,6 +119,7 @@ def test_a_leader_whose_clock_jumps_holds_at_once_and_hands_over(cluster, skew, 
     assert clock.is_trusted()
 
 
+@pytest.mark.rotates("skew")
 @pytest.mark.parametrize("skew", [HOUR, -HOUR])
 def test_a_wrong_clock_is_known_after_a_server_has_died_and_the_others_restarted(cluster, skew):
     right, odd, dead = roles(cluster)

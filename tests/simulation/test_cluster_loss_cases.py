@@ -94,6 +94,7 @@ def rot(folder: Path, kind: Kind, whole: bool = False) -> DurableLog:
     return DurableLog.open(log)
 
 
+@pytest.mark.rotates("whole")
 @pytest.mark.parametrize("whole", [False, True], ids=["a bit", "a sector"])
 def test_a_vote_that_rots_is_noticed_also_when_nothing_was_written_behind_it(
     tmp_path: Path, whole: bool
@@ -160,6 +161,7 @@ def image(server: SimServer, tmp_path: Path) -> Callable[[SimCluster], None]:
     return put_back
 
 
+@pytest.mark.rotates("while_it")
 @pytest.mark.parametrize(
     "while_it",
     [

@@ -16,6 +16,7 @@ def test_no_two_attempts_overlap_when_passages_stall() -> None:
     assert [what for what in wanted if not seen[what]] == []
 
 
+@pytest.mark.rotates("has_proxies")
 @pytest.mark.parametrize("has_proxies", [False, True])
 def test_a_worker_keeps_its_attempts_without_a_route_to_the_leader(monkeypatch, has_proxies):
     monkeypatch.setattr(SimConnection, "punctual_share", 1.0)

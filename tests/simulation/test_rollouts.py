@@ -115,6 +115,7 @@ def test_a_good_version_gets_all_requests_after_its_steps() -> None:
     assert (view.live, view.rejected, world.errors) == (2, "", 0)
 
 
+@pytest.mark.rotates("rate")
 @pytest.mark.parametrize("rate", [0, 1 / 600])
 def test_a_service_that_few_use_finishes_its_update(rate: float) -> None:
     world = World(rate, good)

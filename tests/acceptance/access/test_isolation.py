@@ -347,6 +347,7 @@ def test_the_cache_compares_the_teams_own_files(teams):
         assert not is_cached()
 
 
+@pytest.mark.rotates("script", "fix", every=3)
 @pytest.mark.parametrize(
     ("script", "fix"),
     [
@@ -396,6 +397,7 @@ def test_folders_that_programs_cannot_list_are_a_health_condition(teams):
         until(lambda: "unlistable_folders" in str(teams.client.health()))
 
 
+@pytest.mark.rotates("folder")
 @pytest.mark.parametrize("folder", ["TOP", "TOP/etl"])
 def test_a_pattern_finds_its_files_or_fails(teams, folder):
     call = {"call": "glob:glob", "args": {"pathname": f"{folder}/*"}}
@@ -418,7 +420,7 @@ def test_files_metrics_and_checkpoints_are_kept(teams):
     assert not list(teams.ground.data.glob(f"worker/teams/*/own/slots/{run}"))
 
 
-@pytest.mark.rotates("path", every=2)
+@pytest.mark.rotates("path", every=5)
 @pytest.mark.parametrize(
     "path",
     [

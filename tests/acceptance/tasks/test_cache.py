@@ -92,7 +92,7 @@ def test_only_what_a_task_uses_is_in_its_key(client, define):
     assert why(client, flow, {"x": 2}, tick="2026-01-02T02:00") == "ran because secrets.key changed"
 
 
-@pytest.mark.rotates("command", "name", every=2)
+@pytest.mark.rotates("command", "name", every=4)
 @pytest.mark.parametrize(
     ("command", "name"),
     [

@@ -119,6 +119,7 @@ def test_unlisted_files_beyond_the_limit_fail_their_task(client, run_tasks):
     assert (client.task(run, "b").state, kept(client, run, "b")) == ("SUCCEEDED", [])
 
 
+@pytest.mark.rotates("reuse")
 @pytest.mark.parametrize("reuse", [False, True, "run"])
 def test_a_function_keeps_what_it_leaves_in_any_process(ground, client, reuse):
     text = RETURNS.format(result="1", options=f"reuse={reuse!r}", reader="read(value)")
@@ -286,6 +287,7 @@ def test_a_resumed_task_has_one_set_of_files(client, run_tasks, checkpoints, nam
     assert [each.name for each in client.files(run, "a").items] == ["out/4", "out/last"]
 
 
+@pytest.mark.rotates("use")
 @pytest.mark.parametrize(
     "use",
     [

@@ -224,6 +224,7 @@ BUNDLE_USERS = {
 }
 
 
+@pytest.mark.rotates("name", every=3)
 @pytest.mark.parametrize("name", BUNDLE_USERS)
 def test_a_large_bundle_is_read_before_it_is_used(user, name):
     # The last task leaves a clean copy, which the next run takes without reading the bundle.

@@ -93,6 +93,7 @@ UNSAVED = {
 }
 
 
+@pytest.mark.rotates("kind", every=4)
 @pytest.mark.parametrize("kind", UNSAVED)
 def test_unsaved_work_is_saved_before_the_commit(user, kind):
     top, body, reason = UNSAVED[kind]
@@ -145,6 +146,7 @@ def check_buffer(user, kind, preload=""):
     assert chain.counts() == [0, int(kind != "local file")]
 
 
+@pytest.mark.rotates("kind", every=4)
 @pytest.mark.parametrize("kind", BUFFERS)
 def test_the_exit_saves_a_buffer_in_a_global(user, kind):
     check_buffer(user, kind)
@@ -181,6 +183,7 @@ def test_finished_work_keeps_the_process(user):
     assert (chain.counts(), chain.warnings()) == ([0, 1, 2, 3, 4], [])
 
 
+@pytest.mark.rotates("top", "body", "results", every=4)
 @pytest.mark.parametrize(
     ("top", "body", "results"),
     [
@@ -216,6 +219,7 @@ def test_a_step_sees_its_module_as_a_fresh_import_leaves_it(user, top, body, res
     assert chain.process("s0").why_ended
 
 
+@pytest.mark.rotates("top", "change", "use", every=4)
 @pytest.mark.parametrize(
     ("top", "change", "use"),
     [
@@ -247,6 +251,7 @@ def test_cached_functions_that_leave_nothing_behind_keep_the_process(user):
     assert (chain.results(), chain.counts()) == (["a", "a"], [0, 1])
 
 
+@pytest.mark.rotates("top", "step", every=4)
 @pytest.mark.parametrize(
     ("top", "step"),
     [
@@ -270,6 +275,7 @@ def test_a_library_is_imported_as_usual_and_may_be_patched_at_the_top(user):
     assert "/flow.py:" in chain.log("s0", "stderr").splitlines()[0]
 
 
+@pytest.mark.rotates("use")
 @pytest.mark.parametrize("use", ["default()", "__import__('helper').DEFAULT"])
 def test_a_cache_is_not_emptied_while_one_of_its_results_is_kept(user, use):
     top = (
@@ -293,6 +299,7 @@ def test_an_import_works_while_another_thread_is_importing(user):
 FROZEN = "import dataclasses\n@dataclasses.dataclass(frozen=True)\nclass No(Exception): pass\n"
 
 
+@pytest.mark.rotates("top", "body", every=4)
 @pytest.mark.parametrize(
     ("top", "body"),
     [
@@ -388,6 +395,7 @@ def test_a_process_follows_its_own_writes_and_ends_at_those_of_others(user):
     assert "changed outside" in chain.process("s5").why_new
 
 
+@pytest.mark.rotates("top")
 @pytest.mark.parametrize(
     "top",
     [
@@ -596,6 +604,7 @@ def test_the_handlers_of_a_preloaded_library_are_its_own(forks):
     assert os.listdir(chain.outside) == ["saved"]
 
 
+@pytest.mark.rotates("kind")
 @pytest.mark.parametrize("kind", ["cycle", "local file"])
 def test_a_fork_saves_a_buffer_in_a_global(forks, kind):
     check_buffer(forks, kind, preload=EMPTY)

@@ -113,6 +113,7 @@ def NAME(): second(first())
 """
 
 
+@pytest.mark.rotates("name", "first", "second", "reason")
 @pytest.mark.parametrize(
     ("name", "first", "second", "reason"),
     [
@@ -138,6 +139,7 @@ def published(): return final(double.map([1, 2, 3, 4, 5, 6]))
 """
 
 
+@pytest.mark.rotates("reuse")
 @pytest.mark.parametrize("reuse", ["run", False])
 def test_a_file_that_was_published_with_data_rules_keeps_running(user, monkeypatch, reuse):
     write_files(user.ground.folder, {f"{reuse}/old.py": PUBLISHED.replace("REUSE", repr(reuse))})

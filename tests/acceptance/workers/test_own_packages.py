@@ -70,7 +70,7 @@ def submit(ground, *options, command):
     return done.stdout.split()
 
 
-@pytest.mark.rotates("installer", "requires", every=2)
+@pytest.mark.rotates("installer", "requires", every=3)
 @pytest.mark.parametrize(
     ("installer", "requires"), [("pip", 0), ("uv pip", 0), ("python -m pip", 2), ("uv pip", 2)]
 )

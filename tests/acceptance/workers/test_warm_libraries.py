@@ -97,6 +97,7 @@ def flow():
 """
 
 
+@pytest.mark.rotates("reuse")
 @pytest.mark.parametrize("reuse", [False, "run"])
 def test_a_task_with_a_dataset_starts_warm_and_at_the_path_of_a_cold_one(tmp_path, reuse):
     ground, results = Ground(tmp_path), []

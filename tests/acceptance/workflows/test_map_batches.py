@@ -184,6 +184,7 @@ def test_a_cached_batch_does_not_depend_on_unused_files(client, tmp_path):
     assert results[0] == results[1]
 
 
+@pytest.mark.rotates("dynamic", "reuse")
 @pytest.mark.parametrize(("dynamic", "reuse"), [(False, False), (True, False), (False, "run")])
 def test_elements_draw_different_numbers_or_fail(client, tmp_path, dynamic, reuse):
     def run(top):

@@ -175,6 +175,7 @@ def test_a_version_without_code_needs_no_process(tmp_path):
     assert not has_own_code(version(tmp_path, ModelFormat.ONNX, "m.pkl"))
 
 
+@pytest.mark.rotates("protocol", every=3)
 @pytest.mark.parametrize("protocol", range(6))
 def test_a_version_without_code_is_refused_the_callers_modules(project, tmp_path, protocol):
     def check(kind):

@@ -229,7 +229,7 @@ ZOO = {
 }  # fmt: skip
 
 
-@pytest.mark.rotates("name", every=2)
+@pytest.mark.rotates("name", every=4)
 @pytest.mark.parametrize("name", ZOO)
 def test_the_predictions_are_those_of_the_library(tmp_path, name):
     check(ZOO[name](tmp_path), tmp_path)

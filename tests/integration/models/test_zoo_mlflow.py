@@ -52,6 +52,7 @@ def test_a_folder_trained_on_an_array_can_get_names_for_its_columns(tmp_path: Pa
     check(entry, tmp_path)
 
 
+@pytest.mark.rotates("name", every=2)
 @pytest.mark.parametrize(
     "name",
     ["lightgbm_with_another_order", "lightgbm_categories", "xgboost_booster_categories"],

@@ -145,6 +145,7 @@ def test_commands_are_jobs_too(checkout, no_collection):
     assert manifest.read_durations(checkout.root).keys() - COSTS.keys() == {"good"}
 
 
+@pytest.mark.rotates("name")
 @pytest.mark.raft
 @pytest.mark.workbench
 @pytest.mark.parametrize("name", ["__main__", "health", "heavy", "lifetime.__main__"])
@@ -210,6 +211,7 @@ def test_a_result_does_not_count_if_the_code_changed_meanwhile(checkout, no_coll
     checkout.release("report --only edit", 1, suites)
 
 
+@pytest.mark.rotates("option")
 @pytest.mark.parametrize("option", ["--shard 0/2", "--shard 3/2", "--shard 2", "--only typo"])
 def test_a_part_that_does_not_exist_is_refused(checkout, option):
     with pytest.raises(SystemExit):

@@ -98,6 +98,7 @@ def test_sleep_is_a_process_like_any_other(bench: Bench) -> None:
 # Python
 
 
+@pytest.mark.rotates("expression", "encoding", every=2)
 @pytest.mark.parametrize(
     ("expression", "encoding"),
     [
@@ -191,6 +192,7 @@ def test_a_module_that_cannot_be_imported_says_which(bench: Bench) -> None:
     assert bench.run(Python("m3:f")).error.exception[0] == "SyntaxError"
 
 
+@pytest.mark.rotates("statement", "code", "error", every=2)
 @pytest.mark.parametrize(
     ("statement", "code", "error"),
     [

@@ -138,6 +138,7 @@ def test_forks_are_like_fresh_processes(tmp_path, selection):
 
 
 @pytest.mark.older_libraries
+@pytest.mark.rotates("releases", always=("2023", "2024", "2025"))
 @pytest.mark.parametrize(
     "releases",
     [

@@ -125,6 +125,7 @@ def test_ignores_an_end_during_the_grace_of_a_timeout(kind: str, tmp_path: Path)
     play(story, tmp_path, kind)
 
 
+@pytest.mark.rotates("way")
 @each
 @pytest.mark.parametrize("way", ["exits", "is ended", "is killed"])
 def test_kills_five_hundred_daemons_of_an_attempt(kind: str, way: str, tmp_path: Path) -> None:
@@ -194,6 +195,7 @@ while True:
 """
 
 
+@pytest.mark.rotates("way")
 @always_each
 @pytest.mark.parametrize("way", ["is ended", "runs out of time"])
 def test_kills_processes_that_are_forked_while_term_is_sent(

@@ -35,6 +35,7 @@ def assert_whole(ground, n, start=""):
     assert ground.file(n, "out").read_text() == start + OUT
 
 
+@pytest.mark.rotates("kind")
 @pytest.mark.parametrize("kind", ALL_KINDS)
 def test_shell(kind, tmp_path):
     async def story(ground):
@@ -85,6 +86,7 @@ def test_output_that_cannot_be_written_is_reported(has_splice, tmp_path):
     play(story, tmp_path, "subreaper", 1, python=interpreter(tmp_path, prelude))
 
 
+@pytest.mark.rotates("kind")
 @pytest.mark.parametrize("kind", ALL_KINDS)
 def test_a_filter_that_outlives_its_script_loses_no_line(kind, tmp_path):
     async def story(ground):

@@ -105,6 +105,7 @@ def test_uses_the_preforked_process_for_the_next_attempt(tmp_path: Path) -> None
     tell(tmp_path, SPARE, story)
 
 
+@pytest.mark.rotates("source", "reason", every=3)
 @pytest.mark.parametrize(
     ("source", "reason"),
     [

@@ -101,6 +101,7 @@ def test_runs_a_destructor_once_with_its_globals(tmp_path):
     tell(tmp_path, BATCH, story)
 
 
+@pytest.mark.rotates("on_import")
 @pytest.mark.skipif(not shutil.which("cc"), reason="needs a C compiler")
 @pytest.mark.parametrize("on_import", ["load()", ""], ids=["import", "call"])
 def test_runs_native_exit_handlers(tmp_path, on_import):

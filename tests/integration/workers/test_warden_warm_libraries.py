@@ -79,6 +79,7 @@ def test_the_warning_filters_of_a_library_precede_earlier_ones(tmp_path):
     tell(tmp_path, FORKED + source, story)
 
 
+@pytest.mark.rotates("shares_module")
 @pytest.mark.parametrize("shares_module", [False, True])
 def test_a_fork_server_is_replaced_when_a_library_or_its_settings_change(tmp_path, shares_module):
     (styles := tmp_path / "styles").mkdir()
@@ -168,6 +169,7 @@ def look(): return ["GRAMPUS_STOP" in os.environ, open("/proc/self/cgroup").read
     tell(tmp_path, source, story)
 
 
+@pytest.mark.rotates("kind")
 @pytest.mark.parametrize("kind", ["pid-namespace", "subreaper"])
 def test_a_slot_that_has_seen_secrets_serves_no_other_workflow(tmp_path, kind):
     async def story(house):

@@ -160,6 +160,7 @@ def test_environments_from_before_pins_are_kept_if_they_are_first(cluster):
     assert len(list((cluster.folder / "worker a/environments/made").iterdir())) == 1
 
 
+@pytest.mark.rotates("change")
 @pytest.mark.parametrize("change", ["deleted", "replaced", "replaced at its URL"])
 def test_a_pinned_file_that_is_gone_fails_with_advice_that_works(cluster, change):
     if "URL" in change:
@@ -204,6 +205,7 @@ def test_a_yanked_release_stays_installable(cluster):
     assert cluster.run("b") == FIRST
 
 
+@pytest.mark.rotates("is_direct")
 @pytest.mark.parametrize("is_direct", [True, False])
 def test_a_branch_is_pinned_to_its_commit(cluster, tmp_path, is_direct):
     def commit(version, requires):
@@ -222,6 +224,7 @@ def test_a_branch_is_pinned_to_its_commit(cluster, tmp_path, is_direct):
     assert b"file:" not in cluster.book.ledger.database.value("SELECT pins FROM package_set")
 
 
+@pytest.mark.rotates("requires")
 @pytest.mark.parametrize(
     "requires", [("./.", "./pyproject.toml"), ("./app-1-py3-none-any.whl",)], ids=str
 )
@@ -282,6 +285,7 @@ def test_locked_packages_of_pypi_come_from_the_workers_index_if_it_has_them(
         assert cluster.run("a") == {"app-1", "krill-1"}
 
 
+@pytest.mark.rotates("name", "table")
 @pytest.mark.parametrize(("name", "table"), [("pyproject.toml", "[tool.uv]"), ("uv.toml", "")])
 def test_a_project_may_require_another_uv(cluster, name, table):
     lock(cluster)
@@ -312,6 +316,7 @@ def test_an_index_may_have_hashes_for_only_some_files(cluster):
     assert cluster.run("a") == cluster.run("b") == FIRST
 
 
+@pytest.mark.rotates("late")
 @pytest.mark.parametrize("late", ["wheel", "build", "label"])
 def test_a_file_that_is_added_to_a_pinned_release_changes_nothing(cluster, late):
     wheel = cluster.index.release("whale", "1", requires="krill")

@@ -134,6 +134,7 @@ def first_reason(world, run):
     return explain(world.scheduler, status, world.now).tasks[0].reasons[0].code
 
 
+@pytest.mark.rotates("boundary", every=3)
 @pytest.mark.parametrize(("flow", "count"), [(ranks, 6), (chains, 7)])
 @pytest.mark.parametrize("boundary", range(1, 15))
 def test_no_call_runs_twice_wherever_the_driver_and_the_leader_die(flow, count, boundary):

@@ -68,6 +68,7 @@ def behave(item):
     return RESULTS[result]
 
 
+@pytest.mark.rotates("seed", every=6)
 @pytest.mark.parametrize("seed", range(60))
 def test_generated_lists_give_the_results_and_calls_of_the_unbatched_map(seed):
     rng, calls = random.Random(seed), Counter()
@@ -239,6 +240,7 @@ def in_a_loop(module, items):
     return results
 
 
+@pytest.mark.rotates("seed", every=6)
 @pytest.mark.parametrize("seed", range(40))
 def test_a_generated_batch_is_a_loop_with_the_listed_resets(tmp_path, monkeypatch, seed):
     rng, items, warnings, found = random.Random(seed), [0, 1, 2, 3], [], []

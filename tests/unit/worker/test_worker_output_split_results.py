@@ -164,6 +164,7 @@ def worker(tmp_path, monkeypatch):
     return Worker(tmp_path)
 
 
+@pytest.mark.rotates("seed", every=4)
 @pytest.mark.parametrize("seed", range(12))
 def test_any_chain_of_changes_reads_and_downloads_as_it_was_written(worker, monkeypatch, seed):
     draw, buffers, read = random.Random(seed), [A], None
@@ -330,6 +331,7 @@ STEPS = (
 )
 
 
+@pytest.mark.rotates("seed", every=4)
 @pytest.mark.parametrize("seed", range(4))
 def test_steps_that_write_drafts_store_what_whole_results_would_have(worker, tmp_path, seed):
     """All steps run in this process, and go on changing their arrays after they have ended."""

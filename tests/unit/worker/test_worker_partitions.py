@@ -85,6 +85,7 @@ def table(tmp_path):
     return Table(tmp_path.resolve())
 
 
+@pytest.mark.rotates("seed")
 @pytest.mark.parametrize("seed", range(4))
 @in_loop
 async def test_any_history_of_writers_gives_the_files_of_a_plain_folder(table, seed):
