@@ -21,11 +21,6 @@ _REFUSES = "it refused or returned NaN for unusually many requests"
 #: Warnings about a model on probation whose refusals get no second opinion.
 UNCHECKED_REFUSALS = f"{WARNING_PREFIX}{_REFUSES}, and its predecessor can't be asked about them"
 NO_PREDECESSOR = f"{_REFUSES}, and its predecessor didn't start in time to check them"
-#: Begins the reason with which a worker reports that the network can reach an endpoint's port.
-#: `apply` looks for these words, also in the reports of earlier releases, so they never change.
-EXPOSED = (
-    "it listens on all addresses, so the network can reach it without a login: bind it to 127.0.0.1"
-)
 _RETURNED = " returned status "
 #: Stands for the version in the counts of requests that have reached no replica.
 NO_VERSION = 0

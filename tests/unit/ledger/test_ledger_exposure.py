@@ -6,7 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from grampus.api.definitions.dropped_options import describe_dropped_options
-from grampus.domain.service import EXPOSED, WORKBENCH, ReplicaState
+from grampus.domain.reason_codes import ReasonCode
+from grampus.domain.service import WORKBENCH, ReplicaState
 from grampus.domain.workflow import Endpoint, Shell, StepwiseUpdate
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.migrations.definitions import convert
@@ -24,7 +25,7 @@ class Book(ServiceBook):
     def tell(self, key, ready=True, reason=""):
         action = self.queries.graph("web", self.version(self.live[key])).tasks[0].action
         if isinstance(action, Shell) and action.command.startswith("open"):
-            return super().tell(key, self.is_healthy, EXPOSED)
+            return super().tell(key, self.is_healthy, ReasonCode.EXPOSED.text())
         return super().tell(key, ready, reason)
 
     def publish(self, text, **options):
@@ -76,7 +77,7 @@ def test_the_notebook_server_is_never_rejected():
     book = ServiceBook()
     book.apply(WORKBENCH)
     book.settle(WORKBENCH)
-    book.tell(next(iter(book.live)), True, EXPOSED)
+    book.tell(next(iter(book.live)), True, ReasonCode.EXPOSED.text())
     service = book.service(WORKBENCH)
     assert (service.ready, service.stopped, service.note) == (1, False, "")
 

@@ -14,7 +14,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from grampus.domain.service import EXPOSED
+from grampus.domain.reason_codes import ReasonCode
 from grampus.worker.core.endpoint_health import HealthState
 from grampus.worker.core.inputs import EndpointChecked
 from grampus.worker.core.journal_state import EndpointRecord
@@ -156,7 +156,7 @@ def test_warns_of_a_program_that_the_network_reaches() -> None:
             checks.schedule(1, EndpointRecord(None, 1_000, None, None, "", port), 0)
             return await results.get()
 
-    for address, warning in (("127.0.0.1", ""), ("0.0.0.0", EXPOSED)):
+    for address, warning in (("127.0.0.1", ""), ("0.0.0.0", ReasonCode.EXPOSED.text())):
         with socket.create_server((address, 0)) as server:
             checked = asyncio.run(check(server.getsockname()[1]))
         assert checked == EndpointChecked(1, "", 7, warning=warning)
@@ -198,9 +198,9 @@ def test_says_that_a_program_has_the_right_port_at_the_wrong_address() -> None:
 def test_an_open_port_is_reported_at_once_even_if_the_program_is_not_ready() -> None:
     state = HealthState(EndpointRecord("/", 1_000, None, None, ""))
     assert not state.apply_check("status 503", 50)
-    assert state.apply_check("status 503", 100, warning=EXPOSED)
-    assert (state.ready, state.reason) == (False, f"{EXPOSED}; status 503")
-    assert not state.apply_check("status 502", 150, warning=EXPOSED)
+    assert state.apply_check("status 503", 100, warning=ReasonCode.EXPOSED.text())
+    assert (state.ready, state.reason) == (False, f"{ReasonCode.EXPOSED.text()}; status 503")
+    assert not state.apply_check("status 502", 150, warning=ReasonCode.EXPOSED.text())
 
 
 def test_a_healthy_response_can_add_and_withdraw_a_warning() -> None:

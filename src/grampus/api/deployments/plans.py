@@ -17,8 +17,9 @@ from grampus.api.deployments.differences import (
 from grampus.api.schemas.workflows.deployments import DeploymentChange
 from grampus.domain.access.visible import Visible
 from grampus.domain.definition.file_changes import differs_beyond_files
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.workflow import Workflow
-from grampus.ledger.deployments.commands import RENAMED_TO, Changed, Published
+from grampus.ledger.deployments.commands import Changed, Published
 from grampus.ledger.deployments.queries import read_origin
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -78,9 +79,9 @@ class Plan:
         planned: dict[str, Workflow | None] = {each.name: each for each in workflows}
         planned |= {each.name: None for each in pruned}
         for old in pruned:
-            if old.notes and old.notes[0].startswith(RENAMED_TO):
+            if old.notes and ReasonCode.RENAMED.is_in(old.notes[0]):
                 new, query = (
-                    by_name[old.notes[0].removeprefix(RENAMED_TO)],
+                    by_name[ReasonCode.RENAMED.detail(old.notes[0])],
                     self._backend.reads.query,
                 )
                 uses = await query(describe_uses, old.name, new.name, planned, self._visible)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from grampus.cli.options import find_run
 from grampus.cli.output import note
 from grampus.cli.run.arguments import GivenParams, definition, values_for, values_for_new
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.reruns.selection import Selection
 from grampus.errors import NotFound, UsageError
 
@@ -132,7 +133,7 @@ def _find_source(client: Client, name: str | None, loaded: Any, like: str) -> Ru
 
 def name_reused(client: Client, run: str) -> None:
     """Says which tasks don't run, because an edit of their code would go unnoticed."""
-    names = [task.name for task in client.tasks(run) if task.reason.startswith("as in run")]
+    names = [task.name for task in client.tasks(run) if ReasonCode.REUSED.is_in(task.reason)]
     if names:
         listed = ", ".join(names[:10]) + (", …" if len(names) > 10 else "")
         note(f"reusing the results of {listed}. If you edited one of these, start --from there")

@@ -11,8 +11,6 @@ from grampus.domain.workflow import Task
 Phase = Literal["", "start", "trigger", "resume"]
 #: What a deferred task still counts for: its pool, and `max_active_tis_per_dag` or `_dagrun`.
 Held = Literal["pool", "limits"]
-#: The error of an attempt ends with this if the attempt doesn't count as a try.
-GOES_ON = "; the try continues"
 #: The most characters that an attempt can leave for the next one.
 MAX_STATE = 200_000
 #: This is above all other priorities, so nothing takes the places that a try holds.

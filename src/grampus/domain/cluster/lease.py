@@ -21,8 +21,6 @@ from typing import NamedTuple
 KEEP = -1
 #: First lease of a task that declares none, and the limit to which it grows.
 DEFAULT_LEASE_MS, MAX_GROWN_LEASE_MS = 30_000, 30 * 60_000
-#: Beginning of the error of an attempt that its own machine has ended because of its lease.
-FENCED = "fenced: "
 #: A lease must not be shorter than the time after which a worker counts as unreachable.
 MIN_LEASE_MS = 10_000
 #: When TERM and KILL are sent, in percent of the lease.

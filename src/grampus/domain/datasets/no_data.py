@@ -7,13 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-#: How the reason of a task begins that is skipped because it only reads empty partitions.
-NO_DATA = "there is no data in "
+from grampus.domain.reason_codes import ReasonCode
 
 
 def describe_no_data(partitions: Sequence[str]) -> str:
     others = f" and {len(partitions) - 1:,} more" if partitions[1:] else ""
-    return f"{NO_DATA}{partitions[0]}{others}, because its writer was skipped or wrote nothing"
+    return ReasonCode.NO_DATA.text(
+        f"{partitions[0]}{others}, because its writer was skipped or wrote nothing"
+    )
 
 
 def empty_key(key: str) -> str:

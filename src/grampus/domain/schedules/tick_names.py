@@ -6,13 +6,11 @@ import datetime
 import zoneinfo
 from collections.abc import Sequence
 
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.schedules.outdated import OVERRULED, PARTITIONS, UNDONE
 from grampus.domain.schedules.planned_ticks import previous_tick
 from grampus.domain.schedules.schedule import is_time_zone, next_tick
 from grampus.domain.workflow import Schedule
-
-#: The reason of a skipped tick begins like this if the tick isn't a date of its own.
-SAME_DATE = "it has the same date as "
 
 
 def describe_tick(name: str, tick: int, tz: str) -> str:
@@ -24,7 +22,7 @@ def describe_tick(name: str, tick: int, tz: str) -> str:
 
 def describe_repeat(name: str, earlier: int, tz: str) -> str:
     """Says why a schedule that was moved skips a tick."""
-    return f"{SAME_DATE}{describe_tick(name, earlier, tz)}"
+    return ReasonCode.SAME_DATE.text(describe_tick(name, earlier, tz))
 
 
 def describe_cause(used: str, tick: int, tz: str, *, ran_again: bool) -> str:

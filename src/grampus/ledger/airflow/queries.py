@@ -13,8 +13,8 @@ from grampus.domain.airflow.requests import (
     RunStatus,
     TaskStatus,
 )
-from grampus.domain.airflow.waiting import GOES_ON
 from grampus.domain.flow.elements import element_number, partial_index, task_index
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import Value
 from grampus.ledger.airflow.accepted_runs import (
     accepted_workflow,
@@ -44,7 +44,7 @@ _MAX_FOLLOWING = 1_000
 #: A sensor's checks count once, because each replaces the attempt before it.
 _TRIES = (
     "SELECT count(*) FROM attempt WHERE run = ? AND task = ? AND ended IS NOT NULL"
-    f" AND error NOT LIKE '%{GOES_ON}'"
+    f" AND NOT {ReasonCode.TRY_CONTINUES.sql('error')}"
 )
 _RELATED_RUNS = (
     "WITH RECURSIVE related (id) AS (SELECT ?1"

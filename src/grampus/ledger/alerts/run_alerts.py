@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from msgspec import UNSET
 
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, task_index
+from grampus.domain.reason_codes import is_uncounted_loss
 from grampus.domain.run import AttemptState, RunState, TaskState
 from grampus.domain.workflow import AlertKind
 from grampus.ledger.alerts.chains import pass_on
@@ -33,10 +34,8 @@ from grampus.ledger.alerts.service_alerts import (
 )
 from grampus.ledger.alerts.start_alerts import report_start
 from grampus.ledger.alerts.subjects import BACKFILL, find_subject
-from grampus.ledger.runs.apply.leases import NO_LEADER
 from grampus.ledger.runs.apply.rows import attempt_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.apply.warden_losses import FREE_LOSS
 from grampus.ledger.runs.apply.workflows.trials import is_trial
 from grampus.ledger.runs.events import (
     AttemptFinished,
@@ -145,7 +144,7 @@ def _is_first(tx: RunTransaction, event: AttemptFinished | TaskReady, kind: Aler
             f"SELECT {counter} FROM task_run WHERE run = ? AND idx = ?", (event.run, event.index)
         )
         # A loss that is not counted is reported like a first one.
-        is_free = getattr(event, "error", "").endswith((NO_LEADER, FREE_LOSS))
+        is_free = is_uncounted_loss(getattr(event, "error", ""))
         return bool(count == 1 or (not count and is_free))
     told = "told_lost" if kind == "lost" else "told_retry"
     changed = attempt_rows.mark_told(tx.db, told, event.run, task_index(event.index))

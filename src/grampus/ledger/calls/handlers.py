@@ -18,6 +18,7 @@ from grampus.domain.flow.calls import (
 )
 from grampus.domain.flow.elements import MAX_ELEMENTS, element_index
 from grampus.domain.flow.parking import Parked
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.ledger.calls.commands import AddCalls, EndTimers, ParkDriver
 from grampus.ledger.calls.places import decide_parking
@@ -188,7 +189,7 @@ def cancel_call(tx: RunTransaction, command: CancelTask) -> TaskState | Refusal 
     if number is None or row.state == RunState.QUEUED or row.state in FINAL_RUN:
         text = f"run {row.id} has no unfinished call {command.task}. Cancel the whole run"
         return Refusal("conflict", f"{text}, or a call that `grampus run show` lists")
-    OpenMaps(tx, command.at, row, graph).cancel_call(number, f"cancelled by {command.by}")
+    OpenMaps(tx, command.at, row, graph).cancel_call(number, ReasonCode.CANCELLED.text(command.by))
     return TaskState(tx.db.value("SELECT state FROM element WHERE run = ? AND idx = ?", key))
 
 

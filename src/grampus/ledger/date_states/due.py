@@ -11,6 +11,7 @@ from contextlib import suppress
 from functools import cache, partial
 from typing import NamedTuple
 
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.schedules.following import Period, period_of
 from grampus.domain.schedules.needs import ticks_of
 from grampus.domain.schedules.outdated import Date
@@ -20,7 +21,6 @@ from grampus.domain.schedules.schedule_names import (
     schedules_of,
     workflow_of,
 )
-from grampus.domain.schedules.tick_names import SAME_DATE
 from grampus.domain.schedules.window import TickSource, tick_sources
 from grampus.domain.workflow import Schedule, Workflow
 from grampus.ledger.date_states.rows import Kind
@@ -138,7 +138,7 @@ class DueDates:
             tick
             for tick in ticks
             if any(after < tick < by for after, by in covered)
-            or found[tick].reason.startswith(SAME_DATE)
+            or ReasonCode.SAME_DATE.is_in(found[tick].reason)
             or (sources and not any(use.is_date(each.ticks, tick) for each in sources))
         }
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from grampus.domain.flow.elements import FIRST_ELEMENT
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.schedules.periods import QUARTER
 from grampus.ledger.runs.apply.datasets.date_versions import hand_on
@@ -18,7 +19,6 @@ from grampus.ledger.runs.dataset_flow.drafts import find_atomic
 from grampus.ledger.runs.events import RunFinished, RunRetried, RunSubmitted, TaskFinished
 from grampus.ledger.runs.failing import NO_TRIAL
 from grampus.ledger.runs.former_names import PRESENT_NAME, lives_of
-from grampus.ledger.runs.views import AS_IN_RUN
 from grampus.ledger.succeeded_ticks.apply import MAX_TICKS
 from grampus.ledger.succeeded_ticks.events import DataWritten
 
@@ -131,7 +131,7 @@ def _record(tx: RunTransaction, event: _Change, workflow: str, task: str, run: _
     elif state == DONE and isinstance(event, TaskFinished if counts_at_once else RunFinished):
         if tx.db.one("SELECT 1 FROM run_tick WHERE run = ?", (run.id,)) is None:
             hand_on(tx, run.id, workflow, run.tick, name)
-            if not (isinstance(event, TaskFinished) and event.reason.startswith(AS_IN_RUN)):
+            if not (isinstance(event, TaskFinished) and ReasonCode.REUSED.is_in(event.reason)):
                 _stamp(tx, name, run.tick, event.revision)
 
 

@@ -15,9 +15,6 @@ from grampus.ledger.pools.commands import SetPool
 from grampus.ledger.publishing.commands import Member, StagePart, split_into_parts
 from grampus.ledger.runs.commands import ApplyWorkflow, ApplyWorkflow2
 
-#: The note of a workflow that was pruned by a rename. Its new name follows.
-RENAMED_TO = "renamed to "
-
 
 class Deployment(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """All that a project declares."""

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from grampus.domain.reason_codes import ReasonCode
 from grampus.ledger.dates.pruning import count_dates, pruned_by, reveal, set_note
 from grampus.ledger.dates.queries import read_note
 from grampus.ledger.dates.renaming import find_obstacle, find_old_name, live_version, rename
-from grampus.ledger.deployments.commands import RENAMED_TO, Changed, Deployment, Published
+from grampus.ledger.deployments.commands import Changed, Deployment, Published
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.former_names import find_heir
 from grampus.ledger.services.commands import ApplyService
@@ -71,4 +72,4 @@ class KeptDates:
 
     def describe_renamed(self) -> Iterator[Changed]:
         for old, new in self.renamed.items():
-            yield Changed("workflow", old, "pruned", RENAMED_TO + new)
+            yield Changed("workflow", old, "pruned", ReasonCode.RENAMED.text(new))

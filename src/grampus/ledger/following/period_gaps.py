@@ -7,6 +7,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from grampus.domain.flow.elements import task_index
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.schedules.periods import QUARTER, Span, clock_reading
 from grampus.domain.workflow import StartWorkflow, Task
@@ -173,7 +174,7 @@ class PeriodGaps:
         """The definition itself may skip the task, or replace the run with a newer one."""
         if run.state == RunState.SUCCEEDED:
             return self._state_of(run) in (None, TaskState.SKIPPED)
-        return run.reason.startswith("cancelled by overlap:")
+        return ReasonCode.REPLACED.is_in(run.reason)
 
     def _is_made_up_for(self, run: PeriodRun) -> bool:
         if run.schedule is not None and not self._history.lacking(run.tick):

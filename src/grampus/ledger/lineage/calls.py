@@ -7,8 +7,8 @@ from collections.abc import Collection
 import msgspec
 
 from grampus.domain.flow.elements import task_index
+from grampus.domain.reason_codes import ReasonCode
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.views import AS_IN_RUN
 from grampus.storage.sqlite import Database
 
 _CALLS = (
@@ -43,6 +43,6 @@ def reused_calls(db: Database, run: str, calls: Collection[int]) -> dict[str, li
     found: dict[str, list[str]] = {}
     for number, index, task, reason in db.query(_OUTCOMES, (run,)):
         action, source, name = offers.get(number, ("", reason.rpartition(" ")[2], task))
-        if index in calls and (action == "resume" or reason.startswith(AS_IN_RUN)):
+        if index in calls and (action == "resume" or ReasonCode.REUSED.is_in(reason)):
             found.setdefault(source, []).append(name)
     return found

@@ -15,6 +15,7 @@ from grampus.domain.flow.elements import element_index
 from grampus.domain.lineage import MAX_RUNS, MAX_TASKS, Relation, SourceRun, SourceTask
 from grampus.domain.model import ModelOrigin
 from grampus.domain.note_path import HOME, area_of
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.schedules.awaited_tick import awaited_tick
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.templates.references import TemplateError
@@ -30,7 +31,6 @@ from grampus.ledger.runs.commands import COMMAND_LIMIT
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import find_window, newest_version
-from grampus.ledger.runs.views import AS_IN_RUN
 from grampus.ledger.succeeded_ticks.upstreams import read_follower_needs
 
 _RUN = """
@@ -273,7 +273,7 @@ class _Run:
     def _is_reused(self, index: int) -> bool:
         """Returns True if a rerun has taken over any of a task's results, or may have continued
         from its checkpoints."""
-        where = f"{_OF_TASK.format('idx')} AND reason LIKE '{AS_IN_RUN}%'"
+        where = f"{_OF_TASK.format('idx')} AND {ReasonCode.REUSED.sql('reason')}"
         sql = f"SELECT 1 FROM task_run WHERE {where} UNION ALL SELECT 1 FROM element WHERE {where}"
         has_results = self._db.one(f"{sql} LIMIT 1", self._key_of(index))
         return bool(has_results or self._graph.tasks[index].checkpoints)

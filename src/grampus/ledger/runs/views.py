@@ -9,12 +9,10 @@ from typing import Any
 from msgspec import Struct
 
 from grampus.domain.airflow.last_run import LastRun
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import AttemptState, RunState, TaskState, Value
 from grampus.domain.training.outcome import Outcome
 from grampus.domain.workflow import Deadline, Param, Schedule, Workflow
-
-#: Begins the reason of a reused task, before the ID of the earlier run.
-AS_IN_RUN = "as in run "
 
 
 class WorkflowView(Struct, frozen=True, kw_only=True):
@@ -69,7 +67,7 @@ class OwnerView(Struct, frozen=True):
 
 def describe_failure(failure: FailureView) -> str:
     """Returns, for example, `check failed after 3 attempts: ValueError: no rows`."""
-    if failure.error.startswith("cancelled by "):
+    if ReasonCode.CANCELLED.is_in(failure.error):
         return f"{failure.task} was {failure.error}"
     after = f" after {failure.tries} attempts" if failure.tries > 1 else ""
     error = next(iter(failure.error.splitlines()), "")

@@ -9,7 +9,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from grampus.domain.exposure import may_be_exposed
-from grampus.domain.service import EXPOSED
+from grampus.domain.reason_codes import ReasonCode
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.previous_release.earlier_access import counts_as_exposed
 from grampus.ledger.services.commands import ReportHealth
@@ -30,11 +30,11 @@ WHERE a.session = ? AND a.n = ? AND a.ended IS NULL
 
 def judge_exposure(tx: RunTransaction, command: ReportHealth) -> ReportHealth:
     """Returns the report as it is to be recorded."""
-    if not command.reason.startswith(EXPOSED):
+    if not ReasonCode.EXPOSED.is_in(command.reason):
         return command
     row = tx.db.one(_REPLICA, (command.session, command.n))
     if row is None or may_be_exposed(tx.graph(row[0], row[3]).workflow):
-        rest = command.reason.removeprefix(EXPOSED).removeprefix("; ")
+        rest = ReasonCode.EXPOSED.detail(command.reason).removeprefix("; ")
         return replace(command, reason=rest)
     name, run, version, _ = row
     if counts_as_exposed(tx.db, tx.version, name, version):

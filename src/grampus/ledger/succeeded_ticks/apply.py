@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import RunState, TaskState
 from grampus.ledger.runs.apply.datasets.trials import may_count_for_tick
 from grampus.ledger.runs.apply.rows import link_rows, run_rows
@@ -34,7 +35,6 @@ from grampus.ledger.runs.former_names import (
     with_workflow,
 )
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.views import AS_IN_RUN
 from grampus.ledger.succeeded_ticks import run_links, tick_links
 from grampus.ledger.succeeded_ticks.events import DataWritten
 from grampus.ledger.succeeded_ticks.forgetting import forget_dates, is_hidden
@@ -226,7 +226,7 @@ def _record(
         # Wakes the waits that this repair has held back.
         tx.emit(DataWritten, at=event.at, keep=False, name=name, tick=of_run.tick, follows=False)
     _write(tx, event.at, name, of_run.tick, event.run, follows=follows)
-    is_reused = isinstance(event, TaskFinished) and event.reason.startswith(AS_IN_RUN)
+    is_reused = isinstance(event, TaskFinished) and ReasonCode.REUSED.is_in(event.reason)
     if not is_reused:
         tick_links.stamp(tx, name, of_run.tick, event.revision)
 

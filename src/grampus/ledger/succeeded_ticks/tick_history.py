@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from functools import cached_property, partial
 from typing import NamedTuple
 
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import RunState, TaskState
 from grampus.domain.schedules.awaited_tick import newest_tick
 from grampus.domain.schedules.following import period_of
@@ -44,7 +45,7 @@ UNION ALL SELECT 1 FROM data WHERE name = ?1 AND tick BETWEEN ?2 AND ?3 AND foll
 AND revision > (SELECT seen FROM follower WHERE schedule = ?4)
 """
 _GIVEN_UP = ("FAILED", "CANCELLED")
-_IS_REPLACED = "SELECT 1 FROM run WHERE id = ? AND reason GLOB 'cancelled by overlap:*'"
+_IS_REPLACED = f"SELECT 1 FROM run WHERE id = ? AND {ReasonCode.REPLACED.sql('reason')}"
 
 
 class TickRun(NamedTuple):

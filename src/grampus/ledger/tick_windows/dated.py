@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 
-from grampus.domain.schedules.tick_names import SAME_DATE
+from grampus.domain.reason_codes import ReasonCode
 from grampus.ledger.runs.tick_uses import FindGraph, read_tick_use
 from grampus.storage.sqlite import Database
 
@@ -14,9 +14,9 @@ _COVERING = """
 SELECT loaded_from - (start > tick) AS after, tick FROM tick_window INDEXED BY tick_window_caught_up
 WHERE schedule = ?1 AND has_caught_up AND tick > ?2 AND after < ?3 ORDER BY tick
 """
-_SAME_DATE = """
+_SAME_DATE = f"""
 SELECT (SELECT max(tick) FROM tick WHERE workflow = ?1 AND tick < ?2) FROM tick
-WHERE workflow = ?1 AND tick = ?2 AND reason GLOB ?3
+WHERE workflow = ?1 AND tick = ?2 AND {ReasonCode.SAME_DATE.sql("reason")}
 """
 
 
@@ -46,5 +46,5 @@ def covered_among(
 def same_date_as(db: Database, schedule: str, tick: int) -> int | None:
     """Returns the earlier tick for which a schedule has skipped this one, because it was moved to
     later in the day. The skipped tick isn't a date."""
-    earlier: int | None = db.value(_SAME_DATE, (schedule, tick, f"{SAME_DATE}*"))
+    earlier: int | None = db.value(_SAME_DATE, (schedule, tick))
     return earlier

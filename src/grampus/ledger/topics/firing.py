@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.schedules.defaults import overlap_of
 from grampus.domain.schedules.schedule_names import find_schedule, workflow_of
 from grampus.domain.workflow import Schedule, ScheduleOverlap
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.held_versions import why_held
-from grampus.ledger.runs.apply.overlap import BY_OVERLAP
 from grampus.ledger.runs.apply.rows.event_rows import (
     Stage,
     advance_group,
@@ -159,13 +159,13 @@ def _apply_overlap(
     if overlap in ("cancel_old", "latest") and not is_behind:
         newer, stage = first_in_group(tx, schedule, group, after=event)
         if stage in (Stage.HELD, Stage.DUE):
-            return Outcome("skipped", f"{BY_OVERLAP}event {newer} is newer")
+            return Outcome("skipped", ReasonCode.SCHEDULE_OVERLAPS.text(f"event {newer} is newer"))
     if overlap == "cancel_old":
         for run in runs_of_group(tx, schedule, group, MAX_CANCELLED_RUNS):
             cancel_run(tx, CancelRun(at, run, f"overlap: event {event} is newer"))
     busy = [] if overlap == "allow" else runs_of_group(tx, schedule, group)
     if busy and overlap == "skip" and not is_behind:
-        return Outcome("skipped", f"{BY_OVERLAP}run {busy[0]} is unfinished")
+        return Outcome("skipped", ReasonCode.SCHEDULE_OVERLAPS.text(f"run {busy[0]} is unfinished"))
     return held if busy or is_behind else None
 
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Sequence
 
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.scalars.duration import format_duration
 from grampus.ledger.services.commands import FollowLoad
 from grampus.ledger.services.queries.views import ScaledService
@@ -17,7 +18,6 @@ from grampus.protocol.traffic import ServiceLoad
 
 #: A gateway whose last report is older than this is silent, in ms.
 FRESH_MS = 4_000
-_SILENT = "not scaling down without a report from the gateway of "
 
 
 class Scaler:
@@ -85,7 +85,7 @@ class _History:
             requests = f"at most {most * rules.target} concurrent" if most else "no"
             return most, f"{requests} requests for {format_duration(rules.down_after)}"
         if silent and present > least and now - self._began > 2 * FRESH_MS:
-            return present, _SILENT + ", ".join(silent)
-        if not silent and service.reason.startswith(_SILENT):
+            return present, ReasonCode.GATEWAY_SILENT.text(", ".join(silent))
+        if not silent and ReasonCode.GATEWAY_SILENT.is_in(service.reason):
             return present, measured
         return present, service.reason

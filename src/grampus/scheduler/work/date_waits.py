@@ -6,6 +6,7 @@ from functools import cached_property, partial
 from typing import Literal, NamedTuple
 
 from grampus.domain.datasets.options import dataset_in
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.scalars.duration import UNITS, format_duration
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.schedules.schedule_names import workflow_of
@@ -17,7 +18,7 @@ from grampus.ledger.runs.dataset_flow.inputs import read_levels
 from grampus.ledger.runs.dataset_flow.turns import held_by
 from grampus.ledger.runs.queries.places import Places
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.waiting_runs import TO_READ, find_waiting, find_waiting_readers
+from grampus.ledger.runs.queries.waiting_runs import find_waiting, find_waiting_readers
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.queries.work.waits import OpenWait
 from grampus.scheduler.core.starts.awaited import NOW_AND_THEN, tasks_of
@@ -29,7 +30,9 @@ _MAX_STEPS = 50
 #: What is said of a date that is under way, and of one that isn't, by `Due.kind`.
 _UNDER_WAY = {"active": "is in run {run}", "asked": "is about to start"}
 _STUCK = {"failed": "has failed in run {run}", "cancelled": "was cancelled"}
-_FOR_PLACE = f"{TO_READ}its partitions as soon as other runs of its workflow leave room"
+_FOR_PLACE = ReasonCode.AWAITS_DATES.text(
+    "its partitions as soon as other runs of its workflow leave room"
+)
 
 
 class DateWait(NamedTuple):
@@ -91,7 +94,7 @@ def describe_dates(queries: RunQueries, dates: list[AwaitedDate]) -> str:
     name, day = _name(queries, date)
     state = (_UNDER_WAY | _STUCK).get(date.due.kind, "has no run").format(run=date.due.run)
     others = f" (and for {more:,} more {'date' if more == 1 else 'dates'})" if more else ""
-    text = f"{TO_READ}{date.partition} from {name}, which {state}{others}"
+    text = ReasonCode.AWAITS_DATES.text(f"{date.partition} from {name}, which {state}{others}")
     if date.due.kind not in _UNDER_WAY:
         text += (
             f". To make up for it, run `grampus backfill start {date.schedule} --from {day} --to"

@@ -10,7 +10,7 @@ import logging
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
-from grampus.domain.service import EXPOSED
+from grampus.domain.reason_codes import ReasonCode
 from grampus.system.side_work import log_failure
 from grampus.worker.core.inputs import EndpointChecked
 from grampus.worker.core.journal_state import EndpointRecord
@@ -73,7 +73,8 @@ class HealthChecks:
             except Exception as error:
                 problem = f"its health check failed: {log_failure('a health check', error)}"
         if self._tasks.get(n) is asyncio.current_task():
-            warnings = EXPOSED if listener.is_exposed else "", "" if problem else listener.warning
+            exposure = ReasonCode.EXPOSED.text() if listener.is_exposed else ""
+            warnings = exposure, "" if problem else listener.warning
             warning = "; ".join(filter(None, warnings))
             self._on_checked(EndpointChecked(n, problem, self._ticks(), is_foreign, warning))
 

@@ -16,7 +16,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from grampus.domain.cluster.lease import FENCED, MIN_LEASE_MS, fence_of
+from grampus.domain.cluster.lease import MIN_LEASE_MS, fence_of
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.scalars.duration import format_duration
 
 
@@ -93,7 +94,9 @@ class LeaseFence:
         if self.confirmed is not None:
             silence = f" for {format_duration(round(now - self.confirmed, -3))}"
         own = format_duration(lease)
-        return f"{FENCED}no server confirmed its worker{silence}, and its lease is {own}"
+        return ReasonCode.FENCED.text(
+            f"no server confirmed its worker{silence}, and its lease is {own}"
+        )
 
     def may_skip_check(self, now: int) -> bool:
         """Returns True if not even the shortest possible lease has reached its fence."""

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from grampus.domain.cluster.lease import KEEP, lease_of
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
+from grampus.domain.reason_codes import ReasonCode, is_uncounted_loss
 from grampus.domain.run import ATTEMPT_RANK, FINAL_ATTEMPT, AttemptState, RunState, TaskState
 from grampus.domain.training.booking import Booking
 from grampus.domain.training.gangs import declared_lease
@@ -31,7 +32,7 @@ from grampus.ledger.runs.apply.datasets import attempts as datasets
 from grampus.ledger.runs.apply.flow import may_start
 from grampus.ledger.runs.apply.hand_overs import KEPT_ATTEMPTS, go_on, judge_report
 from grampus.ledger.runs.apply.late_success import take_late_success, why_again
-from grampus.ledger.runs.apply.leases import NO_LEADER, has_growing_lease, is_lost_without_leader
+from grampus.ledger.runs.apply.leases import has_growing_lease, is_lost_without_leader
 from grampus.ledger.runs.apply.looks import delete_last_look, end_look, says_not_yet
 from grampus.ledger.runs.apply.maps import is_halted
 from grampus.ledger.runs.apply.pool_places import record_start, release_places, take_places
@@ -47,7 +48,7 @@ from grampus.ledger.runs.apply.rows.run_rows import RunRow, make_ready, read_run
 from grampus.ledger.runs.apply.rows.wait_rows import close_waits
 from grampus.ledger.runs.apply.task_control import take_cancel
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.apply.warden_losses import FREE_LOSS, is_free_loss
+from grampus.ledger.runs.apply.warden_losses import is_free_loss
 from grampus.ledger.runs.commands import Refusal, ReportAttempt, StartAttempts
 from grampus.ledger.runs.dataset_rows import scheduler_claims
 from grampus.ledger.runs.events import AttemptFinished, AttemptRunning, AttemptStarted
@@ -304,9 +305,9 @@ def report_attempt(tx: RunTransaction, command: ReportAttempt, cause: str = "") 
         _succeed(tx, command, row, graph, index, attempt, ended)
         return "done"
     if is_lost_without_leader(tx, command):
-        command = replace(command, error=command.error + NO_LEADER)
+        command = replace(command, error=ReasonCode.LOST_WITHOUT_LEADER.text(command.error))
     elif is_free_loss(tx, command, graph, run, index):
-        command = replace(command, error=command.error + FREE_LOSS)
+        command = replace(command, error=ReasonCode.LOST_WITH_WARDEN.text(command.error))
     if graph.has_datasets:
         command = datasets.check_report(tx, command, run, graph, index)
     # A report can arrive late, and clocks can be wrong. So the time is limited to the range from
@@ -490,7 +491,7 @@ def _try_again_or_fail(
         # Any attempt that may have begun uses up a try: with `retries=0`, nothing runs twice.
         charged = state != AttemptState.CANCELLED or (command.took, command.exit) != (None, None)
     failures = before.failures + charged
-    is_free = command.error.endswith((NO_LEADER, FREE_LOSS))
+    is_free = is_uncounted_loss(command.error)
     lost = before.lost + (state == AttemptState.LOST and not charged and not is_free)
     tx.db.execute(
         f"UPDATE {table_of(index)} SET failures = ?, lost = ? WHERE run = ? AND idx = ?",

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from grampus.domain.airflow.waiting import GOES_ON
 from grampus.domain.definition.polling import NOT_YET_EXIT
 from grampus.domain.flow.elements import task_index
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import AttemptState, TaskState
 from grampus.ledger.runs.airflow_waits import WaitRow, is_being_stopped
 from grampus.ledger.runs.apply.flow import may_start
@@ -45,7 +45,8 @@ def judge_report(
         report = replace(report, state=AttemptState.SUCCEEDED, exit=0, error=wait.hand_over.reason)
     elif report.state == AttemptState.FAILED and wait.crashes >= MAX_CRASHES:
         return report, False
-    return replace(report, error=(report.error or "it was stopped") + GOES_ON), True
+    error = ReasonCode.TRY_CONTINUES.text(report.error or "it was stopped")
+    return replace(report, error=error), True
 
 
 def go_on(
@@ -59,8 +60,9 @@ def go_on(
     )
     if (old := attempt - KEPT_ATTEMPTS) > KEPT_ATTEMPTS:
         tx.db.execute(
-            "DELETE FROM attempt WHERE run = ? AND task = ? AND attempt = ? AND error LIKE ?",
-            (row.id, index, old, f"%{GOES_ON}"),
+            "DELETE FROM attempt WHERE run = ? AND task = ? AND attempt = ?"
+            f" AND {ReasonCode.TRY_CONTINUES.sql('error')}",
+            (row.id, index, old),
         )
         sql = "DELETE FROM outcome WHERE run = ? AND task = ? AND attempt = ?"
         tx.db.execute(sql, (row.id, index, old))

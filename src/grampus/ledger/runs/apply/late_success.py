@@ -7,6 +7,7 @@ attempt that was fenced never reports a success: its warden has ended it.
 from __future__ import annotations
 
 from grampus.domain.flow.elements import FIRST_ELEMENT
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import AttemptState, TaskState
 from grampus.ledger.runs.apply.datasets.attempts import why_no_commit
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, table_of
@@ -14,8 +15,6 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import ReportAttempt
 from grampus.ledger.runs.events import AttemptSucceededLate
 from grampus.ledger.runs.graph import Graph
-
-_TOO_LATE = "; it had succeeded, but its report came too late"
 
 
 def why_again(attempt: int, state: AttemptState, error: str) -> str:
@@ -32,7 +31,8 @@ def take_late_success(
     index, attempt, state, started, error = tx.db.one(
         "SELECT task, attempt, state, started, error FROM attempt WHERE session = ? AND n = ?", key
     )
-    if error.endswith(_TOO_LATE) or graph.is_looking(index) or graph.task(index).endpoint:
+    is_repeated = ReasonCode.SUCCEEDED_TOO_LATE.is_in(error)
+    if is_repeated or graph.is_looking(index) or graph.task(index).endpoint:
         return None
     table = table_of(index)
     task = tx.db.one(
@@ -50,7 +50,7 @@ def take_late_success(
     )  # fmt: skip
     if not counts:
         sql = "UPDATE attempt SET error = ? WHERE session = ? AND n = ?"
-        tx.db.execute(sql, (error + _TOO_LATE, *key))
+        tx.db.execute(sql, (ReasonCode.SUCCEEDED_TOO_LATE.text(error), *key))
         return None
     ended = max(started, min(command.when, command.at))
     began = None if command.took is None else max(started, ended - command.took)

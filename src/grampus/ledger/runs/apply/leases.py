@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from grampus.domain.cluster.lease import FENCED, KEEP, MAX_GROWN_LEASE_MS
+from grampus.domain.cluster.lease import KEEP, MAX_GROWN_LEASE_MS
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import AttemptState
 from grampus.domain.training.gangs import declared_lease
 from grampus.domain.workflow import Task
@@ -10,9 +11,6 @@ from grampus.ledger import meta_rows
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import GrantLeases, Refusal, ReportAttempt
 from grampus.ledger.runs.events import LeaseGranted
-
-#: End of the error of an attempt whose loss does not count against `max_lost`.
-NO_LEADER = "; the cluster had no leader, so this does not count toward max_lost"
 
 
 def has_growing_lease(task: Task) -> bool:
@@ -47,7 +45,7 @@ def is_lost_without_leader(tx: RunTransaction, command: ReportAttempt) -> bool:
     that a server confirmed its worker."""
     if command.state != AttemptState.LOST:
         return False
-    return command.error.startswith(FENCED) and bool(
+    return ReasonCode.FENCED.is_in(command.error) and bool(
         tx.db.value(
             "SELECT value > ? - lease FROM meta, attempt"
             " WHERE key = 'epoch_at' AND session = ? AND n = ?",

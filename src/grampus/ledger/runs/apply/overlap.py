@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import RunState
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -25,13 +26,11 @@ PUBLISHED = (
 
 #: The SQL condition for the runs that can overlap: neither trials nor runs of backfills.
 CAN_OVERLAP = f"{PUBLISHED} AND {NOT_BACKFILLED}"
-#: The start of the reason for which a schedule's policy skips a tick, and the end of a workflow's.
-BY_OVERLAP, OVERLAP_IS_SKIP = "overlap: ", ", and overlap is skip"
 
 
 def is_overlap_skip(reason: str) -> bool:
     """True if an overlap policy has skipped the tick with this stored reason."""
-    return reason.startswith(BY_OVERLAP) or reason.endswith(OVERLAP_IS_SKIP)
+    return ReasonCode.SCHEDULE_OVERLAPS.is_in(reason) or ReasonCode.WORKFLOW_OVERLAPS.is_in(reason)
 
 
 def count_overlapping(tx: RunTransaction, workflow: str, active: int) -> int:

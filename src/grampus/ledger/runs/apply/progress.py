@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.flow.workflow_calls import foreign_pickle
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.schedules.schedule_names import has_groups
@@ -28,7 +29,6 @@ from grampus.ledger.runs.apply.held_versions import why_held
 from grampus.ledger.runs.apply.maps import MapEnd, end_element
 from grampus.ledger.runs.apply.overlap import (
     CAN_OVERLAP,
-    OVERLAP_IS_SKIP,
     Overlapping,
     count_overlapping,
 )
@@ -512,5 +512,7 @@ def check_queue(tx: RunTransaction, workflow: str, tick: int | None = None) -> Q
         # The run waits only because of backfills, so the overlap policy does not apply.
         return QueueCheck(reason, "", False)
     overlap = newest.workflow.overlap
-    refusal = f"{workflow}: {reason}{OVERLAP_IS_SKIP}" if overlap == "skip" else ""
+    refusal = (
+        ReasonCode.WORKFLOW_OVERLAPS.text(f"{workflow}: {reason}") if overlap == "skip" else ""
+    )
     return QueueCheck(reason, refusal, overlap == "cancel_old" and not paused)

@@ -13,6 +13,7 @@ from grampus.domain.flow.workflow_calls import warnings_for
 from grampus.domain.large_params import (
     MARK,
 )
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.run_warnings import within_limits
 from grampus.domain.schedules.schedule_names import is_named
@@ -235,7 +236,7 @@ def cancel_run(tx: RunTransaction, command: CancelRun) -> RunState | Refusal:
         return row.state
     if row.state in FINAL_RUN:
         return Refusal("conflict", f"run {command.run} is {row.state} already")
-    reason, was_paused = f"cancelled by {command.by}", row.state == RunState.PAUSED
+    reason, was_paused = ReasonCode.CANCELLED.text(command.by), row.state == RunState.PAUSED
     if row.state == RunState.QUEUED:
         end_unstarted_tasks(tx, command.at, row._replace(ruled=False), reason)
         _cancel_queued(tx, command, reason)
@@ -280,7 +281,7 @@ def end_cleanup(tx: RunTransaction, command: EndCleanup) -> RunState | Refusal:
         row = row._replace(hard=True)
         tx.emit(RunCancelling, at=command.at, run=row.id, by=command.by, hard=True)
         mark_passing(tx, row)
-        row = end_unstarted_tasks(tx, command.at, row, f"cancelled by {command.by}")
+        row = end_unstarted_tasks(tx, command.at, row, ReasonCode.CANCELLED.text(command.by))
         finish_run_if_done(tx, command.at, row)
     return RunState.CANCELLED if row.remaining == 0 else RunState.CANCELLING
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import FINAL_RUN, FINAL_TASK, RunState, TaskState, Value
 from grampus.ledger.runs.apply.datasets.handing_on import warn_if_unwritten
 from grampus.ledger.runs.apply.flow import BY_CANCEL, BY_EDIT, BY_HAND, End, Flow, may_start
@@ -75,7 +76,14 @@ def cancel_task(tx: RunTransaction, command: CancelTask) -> TaskState | Refusal:
         if mark != BY_CANCEL and not is_ending:
             _end_attempts(tx, command, found)
     else:
-        _end(tx, command.at, found, TaskState.CANCELLED, f"cancelled by {command.by}", BY_CANCEL)
+        _end(
+            tx,
+            command.at,
+            found,
+            TaskState.CANCELLED,
+            ReasonCode.CANCELLED.text(command.by),
+            BY_CANCEL,
+        )
     after = tx.db.value("SELECT state FROM task_run WHERE run = ? AND idx = ?", (row.id, task))
     return TaskState(after)
 
@@ -99,7 +107,7 @@ def _end_attempts(tx: RunTransaction, command: CancelTask, found: _Found) -> Non
     row, task = _make_ruled(tx, found.row), found.task
     tx.db.execute(
         "UPDATE task_run SET mark = ?, reason = ? WHERE run = ? AND idx = ?",
-        (BY_CANCEL, f"cancelled by {command.by}", row.id, task),
+        (BY_CANCEL, ReasonCode.CANCELLED.text(command.by), row.id, task),
     )
     tx.emit(TaskCancelling, at=command.at, run=row.id, task=command.task, index=task, by=command.by)
     if task in found.graph.starts:

@@ -7,14 +7,13 @@ from __future__ import annotations
 
 from grampus.domain.cluster.worker_trouble import WARDEN_DIED
 from grampus.domain.flow.elements import task_index
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import AttemptState
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import ReportAttempt
 from grampus.ledger.runs.graph import Graph
 
 MAX_FREE_LOSSES = 3
-#: End of the error of such an attempt.
-FREE_LOSS = "; this does not count toward max_lost"
 
 
 def is_free_loss(
@@ -29,6 +28,6 @@ def is_free_loss(
         return False
     earlier: int = tx.db.value(
         "SELECT count(*) FROM attempt WHERE run = ? AND task = ? AND error = ?",
-        (run, index, WARDEN_DIED + FREE_LOSS),
+        (run, index, ReasonCode.LOST_WITH_WARDEN.text(WARDEN_DIED)),
     )
     return earlier < MAX_FREE_LOSSES

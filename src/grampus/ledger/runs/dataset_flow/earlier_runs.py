@@ -7,9 +7,9 @@ or what a follower has only handed on.
 from __future__ import annotations
 
 from grampus.domain.flow.elements import task_index
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.runs.dataset_flow.inputs import Inputs
-from grampus.ledger.runs.views import AS_IN_RUN
 from grampus.storage.sqlite import Database
 
 #: The links to earlier dates that have no version of the dataset, and aren't the last success.
@@ -27,11 +27,11 @@ WITH RECURSIVE upstream (id, first, last) AS (
     ON l.name = u.id AND l.tick BETWEEN u.first AND u.last LIMIT 1000
 ) SELECT DISTINCT id FROM upstream
 """
-_REUSED = """
+_REUSED = f"""
 SELECT idx FROM (
     SELECT idx, state, reason, mark FROM task_run WHERE run = ?1
-    UNION ALL SELECT idx, state, reason, '' FROM element WHERE ?4 AND run = ?1
-) t WHERE state = 'SUCCEEDED' AND mark = '' AND instr(reason, ?3) = 1
+    UNION ALL SELECT idx, state, reason, '' FROM element WHERE ?3 AND run = ?1
+) t WHERE state = 'SUCCEEDED' AND mark = '' AND {ReasonCode.REUSED.sql("reason")}
 AND NOT EXISTS (SELECT 1 FROM dataset_left WHERE run = ?1 AND idx = t.idx AND name = ?2)
 """
 _FROM_EARLIER_RERUN = """
@@ -56,5 +56,5 @@ def has_unknown_input(db: Database, inputs: Inputs, name: str) -> bool:
         name in level.graph.task(index).writes or task_index(index) in level.graph.starts
         for level in inputs.levels
         if db.one(_FROM_EARLIER_RERUN, (level.run,))
-        for (index,) in db.query(_REUSED, (level.run, name, AS_IN_RUN, level.graph.is_dynamic))
+        for (index,) in db.query(_REUSED, (level.run, name, level.graph.is_dynamic))
     )

@@ -6,11 +6,10 @@ Such a run has no place: it doesn't count for `max_active_runs`, `overlap` and a
 
 from __future__ import annotations
 
+from grampus.domain.reason_codes import ReasonCode
 from grampus.storage.sqlite import Database
 
-#: How the reason in `work` begins for such a wait. No other reason does.
-TO_READ = "to read "
-_FOR_DATES = f"w.kind = 'wait' AND w.reason GLOB '{TO_READ}*'"
+_FOR_DATES = f"w.kind = 'wait' AND {ReasonCode.AWAITS_DATES.sql('w.reason')}"
 #: A dynamic run's function is task 0, and may keep its process while it waits for its calls.
 _IS_BUSY = f"""
 EXISTS (SELECT 1 FROM work w WHERE w.run = family.id AND NOT ({_FOR_DATES}))

@@ -10,8 +10,9 @@ from typing import Any, NamedTuple
 import msgspec
 
 from grampus.domain.model import ModelReference
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import TaskState
-from grampus.domain.service import EXPOSED, ReplicaState, is_replayed, revision_text
+from grampus.domain.service import ReplicaState, is_replayed, revision_text
 from grampus.domain.workbench import is_interpreter, setup_in
 from grampus.domain.workflow import Task
 from grampus.ledger.access.queries import has_users
@@ -404,7 +405,11 @@ def _replica(queries: RunQueries, row: tuple[Any, ...]) -> ReplicaView:
         state, reason = ReplicaState.MOVING, f"worker {worker} is draining"
         since = started if draining_since is None else max(started, draining_since)
     elif is_live and ready:
-        state, since, reason = ReplicaState.READY, changed, health.replace(EXPOSED, REFUSAL)
+        state, since, reason = (
+            ReplicaState.READY,
+            changed,
+            health.replace(ReasonCode.EXPOSED.text(), REFUSAL),
+        )
     elif is_live:
         state = ReplicaState.UNHEALTHY if has_answered else ReplicaState.STARTING
         since, reason = changed or started, health or "does not respond yet"

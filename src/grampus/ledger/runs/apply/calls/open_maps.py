@@ -13,6 +13,7 @@ from grampus.domain.datasets.options import partition_templates
 from grampus.domain.definition.polling import looking_limit
 from grampus.domain.flow.calls import CLEANUP_MS, DRIVER
 from grampus.domain.flow.elements import MAX_PLACES, element_index, element_number, task_index
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import FINAL_TASK, RunState, TaskState
 from grampus.ledger.runs.apply.calls.suspension import forget_parking, wake
 from grampus.ledger.runs.apply.flow import End
@@ -152,8 +153,9 @@ class OpenMaps:
         self, before: TaskState, state: TaskState, reason: str, ended_at: int | None
     ) -> None:
         if self._row.state == RunState.CANCELLING:
-            if state == TaskState.FAILED and (self._row.hard or reason.startswith("Cancelled:")):
-                state, reason = TaskState.CANCELLED, reason.removeprefix("Cancelled: ")
+            has_raised = ReasonCode.RAISED_CANCELLED.is_in(reason)
+            if state == TaskState.FAILED and (self._row.hard or has_raised):
+                state, reason = TaskState.CANCELLED, ReasonCode.RAISED_CANCELLED.detail(reason)
         elif state != TaskState.SUCCEEDED:
             self._db.execute("UPDATE run SET failed = 1 WHERE id = ?", (self._run,))
             self._row = self._row._replace(failed=True)

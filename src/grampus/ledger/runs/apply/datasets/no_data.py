@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from grampus.domain.datasets.no_data import NO_DATA
 from grampus.domain.datasets.options import partition_templates, write_in_full
 from grampus.domain.datasets.partition_names import MAX_PARTITIONS, select
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import TaskState
 from grampus.ledger.runs.apply.datasets.link_names import read_named
 from grampus.ledger.runs.apply.datasets.named_partitions import link_named_partitions
@@ -35,7 +35,7 @@ DELETE FROM no_data WHERE name = ?1 AND schedule = ?2 AND tick < (
 )
 """
 _WITHOUT_DATA = f"""
-SELECT idx FROM task_run WHERE run = ? AND state = 'SKIPPED' AND reason GLOB '{NO_DATA}*'
+SELECT idx FROM task_run WHERE run = ? AND state = 'SKIPPED' AND {ReasonCode.NO_DATA.sql("reason")}
 """
 _HAS_WRITTEN = "SELECT 1 FROM dataset_left WHERE run = ? AND idx = ? AND name = ?"
 

@@ -15,6 +15,7 @@ import msgspec
 
 from grampus.domain.flow.calls import DRIVER, MAX_CALLS, NOW, TIMER, NewCall
 from grampus.domain.flow.elements import element_index, element_name, partial_index, task_index
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.reruns.plan import Plan
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import TaskState
@@ -251,7 +252,7 @@ class Offers:
             (run, element, *earlier),
         )
         copy_warnings(tx, (offer.source, task_index(offer.element)), run, task_index(element))
-        reason = f"as in run {offer.source}"
+        reason = ReasonCode.REUSED.text(offer.source)
         if offer.state != TaskState.SUCCEEDED:  # The function may look at the text of the failure.
             reason = self._db.value("SELECT reason FROM element WHERE run = ? AND idx = ?", earlier)
         maps.add_ended_element(element, TaskState(offer.state), reason)

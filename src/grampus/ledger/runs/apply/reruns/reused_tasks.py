@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, task_index
 from grampus.domain.flow.reused_results import may_read_params
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.reruns.dags import with_task_names
 from grampus.domain.reruns.plan import Plan
 from grampus.domain.run import TaskState
@@ -21,7 +22,6 @@ from grampus.ledger.runs.apply.rows.warning_rows import add_warning, copy_warnin
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.dataset_flow.ordering import graph_of_run
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.views import AS_IN_RUN
 
 
 def reuse_tasks(tx: RunTransaction, at: int, run: str, rerun: Rerun, plan: Plan) -> None:
@@ -72,7 +72,7 @@ def copy_outcomes(
     assert row is not None
     rows = list(db.query("SELECT state, mark FROM task_run WHERE run = ? ORDER BY idx", (source,)))
     ended = [(i, TaskState.WAITING, TaskState(rows[there][0])) for i, there in reused.items()]
-    finish_tasks(tx, at, row, graph, ended, AS_IN_RUN + source)
+    finish_tasks(tx, at, row, graph, ended, ReasonCode.REUSED.text(source))
     for index, there in reused.items():
         mark = rows[there][1]
         db.execute(
@@ -137,8 +137,8 @@ def _copy_elements(tx: RunTransaction, source: tuple[str, int], run: str, index:
     )
     db.execute(
         "INSERT INTO element (run, idx, state, reason, attempt, failures, lost, started, ended,"
-        " round) SELECT ?1, idx + ?2, state, 'as in run ' || ?3, 0, 0, 0, started, ended, 1"
-        f" FROM element e WHERE {ended}",
+        f" round) SELECT ?1, idx + ?2, state, '{ReasonCode.REUSED.text()}' || ?3, 0, 0, 0, started,"
+        f" ended, 1 FROM element e WHERE {ended}",
         values,
     )
     db.execute(

@@ -5,6 +5,7 @@ It takes the place of the leader's decision about the task. Afterwards, the lead
 
 from __future__ import annotations
 
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import TaskState
 from grampus.ledger.runs.apply.progress import end_task, give_up_places
 from grampus.ledger.runs.apply.rows.run_rows import read_run, table_of
@@ -12,7 +13,6 @@ from grampus.ledger.runs.apply.rows.work_rows import close_work, open_work
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.flow_commands import WaitDecision
 from grampus.ledger.runs.queries.places import Places
-from grampus.ledger.runs.queries.waiting_runs import TO_READ
 
 _WORK = "work WHERE run = ? AND idx = ? AND opened = ?"
 
@@ -22,8 +22,8 @@ def decide_date_wait(tx: RunTransaction, at: int, decision: WaitDecision) -> boo
     db, run, index = tx.db, decision.run, decision.index
     key = run, index, decision.opened
     kind, reason = db.one(f"SELECT kind, reason FROM {_WORK}", key) or ("", "")
-    begins = kind == "decide" and decision.reason.startswith(TO_READ)
-    ends = kind == "wait" and reason.startswith(TO_READ) and decision.outcome != "later"
+    begins = kind == "decide" and ReasonCode.AWAITS_DATES.is_in(decision.reason)
+    ends = kind == "wait" and ReasonCode.AWAITS_DATES.is_in(reason) and decision.outcome != "later"
     if not (begins or ends):
         return None
     row = read_run(tx, run)

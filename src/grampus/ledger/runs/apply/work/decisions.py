@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from grampus.domain.datasets.no_data import NO_DATA
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index
 from grampus.domain.flow.rules import waits_for_leader
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import TaskState
 from grampus.domain.workflow import Approve, StartWorkflow
 from grampus.ledger.runs.apply.datasets.no_data import link_skipped_reader
@@ -89,7 +89,7 @@ def _decide(tx: RunTransaction, at: int, decision: Decision) -> bool:
     if is_element:
         end_task(tx, at, row, graph, (index, TaskState.WAITING, TaskState.FAILED), decision.reason)
         return True
-    lacks_data = decision.outcome == "skip" and decision.reason.startswith(NO_DATA)
+    lacks_data = decision.outcome == "skip" and ReasonCode.NO_DATA.is_in(decision.reason)
     if lacks_data:
         if not link_skipped_reader(tx, row.id, graph, index):
             open_work(tx, at, row.id, task.name, index, "decide", because)

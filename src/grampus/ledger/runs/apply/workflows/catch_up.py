@@ -5,6 +5,7 @@ The reason in a tick's row begins with its part in the catch-up, so nothing else
 
 from __future__ import annotations
 
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.schedules.defaults import missed_of, overlap_of
 from grampus.domain.workflow import Schedule
 from grampus.ledger.runs.apply.overlap import Overlapping
@@ -12,30 +13,30 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import ON_TIME_MS, FireTick
 from grampus.ledger.runs.date_commands import FireDate
 
-CATCHING_UP, BEHIND = "catching up", "behind missed ticks"
+CATCHING_UP, BEHIND = ReasonCode.CATCHING_UP, ReasonCode.BEHIND
 #: How many runs show whether a queue is getting shorter.
 _PACE_RUNS = 5
 
 
 def part_in_catch_up(
     tx: RunTransaction, command: FireTick, schedule: Schedule, others: Overlapping
-) -> str:
-    """Returns CATCHING_UP or BEHIND if the tick has to queue, or "" if `overlap` decides."""
+) -> ReasonCode | None:
+    """Returns CATCHING_UP or BEHIND if the tick has to queue, or None if `overlap` decides."""
     is_late = command.at - command.tick > ON_TIME_MS
     is_date = isinstance(command, FireDate)
     missed = missed_of(schedule, is_date=is_date)
     if missed == "latest":
         # The other values of `overlap` make room for the newest tick themselves.
         could_be_skipped = overlap_of(schedule, is_date=is_date) in ("skip", "allow")
-        return CATCHING_UP if could_be_skipped and (is_late or count_missed(tx, command)) else ""
+        return CATCHING_UP if could_be_skipped and (is_late or count_missed(tx, command)) else None
     if missed == "none":
-        return ""
+        return None
     if is_late or is_next_due(command):
         return CATCHING_UP
     if _has_unfinished(tx, others, CATCHING_UP):
         return BEHIND
     return (
-        BEHIND if _has_unfinished(tx, others, BEHIND) and _is_gaining(tx, command, others) else ""
+        BEHIND if _has_unfinished(tx, others, BEHIND) and _is_gaining(tx, command, others) else None
     )
 
 
@@ -53,17 +54,17 @@ def count_missed(tx: RunTransaction, command: FireTick) -> int:
     return int(row[2]) if row is not None and row[:2] == ("missed", command.at) else 0
 
 
-def _has_unfinished(tx: RunTransaction, others: Overlapping, part: str) -> bool:
+def _has_unfinished(tx: RunTransaction, others: Overlapping, part: ReasonCode) -> bool:
     return _oldest_unfinished(tx, others, part) is not None
 
 
-def _oldest_unfinished(tx: RunTransaction, others: Overlapping, part: str) -> int | None:
+def _oldest_unfinished(tx: RunTransaction, others: Overlapping, part: ReasonCode) -> int | None:
     """Returns the oldest tick with this part whose run hasn't ended. Retried runs don't count."""
     tick: int | None = tx.db.value(
         "SELECT min(r.tick) FROM run r CROSS JOIN tick t ON t.workflow = ? AND t.tick = r.tick"
         " WHERE r.workflow = ? AND r.state IN ('QUEUED', 'RUNNING', 'PAUSED') AND r.round = 1"
-        " AND t.run = r.id AND t.reason GLOB ?",
-        (others.schedule, others.workflow, f"{part}*"),
+        f" AND t.run = r.id AND {part.sql('t.reason')}",
+        (others.schedule, others.workflow),
     )
     return tick
 

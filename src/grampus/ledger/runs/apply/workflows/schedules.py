@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from grampus.domain.airflow.last_run import LastRun
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import RunState
 from grampus.domain.schedules.defaults import missed_of, overlap_of
 from grampus.domain.schedules.schedule import is_planned
@@ -28,7 +29,7 @@ from grampus.domain.schedules.schedule_names import (
 )
 from grampus.domain.workflow import Schedule, Workflow
 from grampus.ledger.runs.apply.held_versions import why_held
-from grampus.ledger.runs.apply.overlap import BY_OVERLAP, Overlapping, alone_of
+from grampus.ledger.runs.apply.overlap import Overlapping, alone_of
 from grampus.ledger.runs.apply.progress import check_queue
 from grampus.ledger.runs.apply.rows.pause_rows import Pause, longest_pause, set_end
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
@@ -430,11 +431,12 @@ def _fire(tx: RunTransaction, command: FireTick, condition: str) -> Outcome:
         return Outcome("run", "", command.run)
     schedule, others = _definition(tx, name, command.version), Overlapping(name, condition)
     is_dag = tx.graph(workflow, command.version).workflow.airflow_rules != 0
-    overlap, part = overlap_of(schedule, is_date=isinstance(command, FireDate)), ""
+    overlap, part = overlap_of(schedule, is_date=isinstance(command, FireDate)), None
     if not is_dag:
         part = part_in_catch_up(tx, command, schedule, others)
         if not part and overlap == "skip" and is_next_due(command):
-            return Outcome("skipped", f"{BY_OVERLAP}a newer tick is due too", is_excluded=True)
+            reason = ReasonCode.SCHEDULE_OVERLAPS.text("a newer tick is due too")
+            return Outcome("skipped", reason, is_excluded=True)
     if part and overlap != "allow":
         overlap = "queue"
     refusal = _make_room(tx, command, overlap, others)
@@ -464,7 +466,9 @@ def _fire(tx: RunTransaction, command: FireTick, condition: str) -> Outcome:
             f" run. `grampus schedule ticks {name}` shows their dates, which you can backfill"
         )
         add_warning(tx, command.run, text)
-    return Outcome("run", "; ".join(filter(None, (part, reason))), command.run)
+    if part:
+        reason = part.text(f"; {reason}" if reason else "")
+    return Outcome("run", reason, command.run)
 
 
 def _make_room(tx: RunTransaction, command: FireTick, overlap: str, others: Overlapping) -> str:
@@ -473,7 +477,7 @@ def _make_room(tx: RunTransaction, command: FireTick, overlap: str, others: Over
     if busy is None or overlap == "allow":
         return ""
     if overlap == "skip":
-        return f"{BY_OVERLAP}run {busy[0]} is {busy[1]}"
+        return ReasonCode.SCHEDULE_OVERLAPS.text(f"run {busy[0]} is {busy[1]}")
     if overlap == "cancel_old":
         cancel_overlapping(tx, command.at, others, command.run)
     if overlap == "latest":
@@ -481,7 +485,11 @@ def _make_room(tx: RunTransaction, command: FireTick, overlap: str, others: Over
         for run in ticks.select(tx, [RunState.QUEUED], MAX_CANCELLED_RUNS):
             cancel_run(tx, CancelRun(command.at, run, f"overlap: {command.run} is newer"))
     queued = count_queued(tx, others.workflow)
-    return f"{BY_OVERLAP}{queued} runs are queued" if queued >= MAX_QUEUED_RUNS else ""
+    return (
+        ReasonCode.SCHEDULE_OVERLAPS.text(f"{queued} runs are queued")
+        if queued >= MAX_QUEUED_RUNS
+        else ""
+    )
 
 
 def cancel_overlapping(tx: RunTransaction, at: int, others: Overlapping, newer: str) -> None:

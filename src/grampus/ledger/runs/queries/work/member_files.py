@@ -11,10 +11,10 @@ from typing import NamedTuple
 from msgspec import msgpack
 
 from grampus.domain.flow.elements import element_index
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.run import EXPIRED_FILES, describe_expired
 from grampus.domain.training.outcome import KeptFiles
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.views import AS_IN_RUN
 
 _MAX_RERUNS = 1_000
 
@@ -48,8 +48,8 @@ def read_member_files(
             return MemberFiles({})
         sql = "SELECT attempt, reason, started, ended FROM task_run WHERE run = ? AND idx = ?"
         latest, reason, started, its_end = db.one(sql, (source, index))
-        if not (attempt or latest) and started is not None and reason.startswith(AS_IN_RUN):
-            source, ended = reason.removeprefix(AS_IN_RUN), its_end
+        if not (attempt or latest) and started is not None and ReasonCode.REUSED.is_in(reason):
+            source, ended = ReasonCode.REUSED.detail(reason), its_end
             continue
         if source != run and its_end != ended:  # The gang has run again there since.
             sql = "SELECT max(attempt) FROM attempt WHERE run = ? AND task = ? AND ended <= ?"

@@ -10,12 +10,12 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.flow.elements import FIRST_ELEMENT
+from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.schedules.awaited_tick import ALL, newest_tick, without_start
 from grampus.domain.schedules.window import Window, tick_sources
 from grampus.domain.workflow import Task, Wait, Workflow
 from grampus.ledger.runs.former_names import present_name
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.waiting_runs import TO_READ
 from grampus.ledger.runs.queries.windows import newest_version, read_window
 from grampus.ledger.runs.queries.work.elements import map_item
 
@@ -55,7 +55,7 @@ class OpenWait(Struct, frozen=True):
     @property
     def is_for_dates(self) -> bool:
         """True for a reader that waits for the dates that write its partitions."""
-        return self.reason.startswith(TO_READ)
+        return ReasonCode.AWAITS_DATES.is_in(self.reason)
 
     @property
     def is_for_workflows(self) -> bool:
@@ -106,7 +106,8 @@ def waits_for_workflows(queries: RunQueries) -> list[tuple[str, int, int]]:
     for run, index, opened, reason, workflow, version in rows:
         graph = queries.graph(workflow, version)
         action = None if graph is None else graph.task(index).action
-        if reason.startswith(TO_READ) or (isinstance(action, Wait) and action.after is not None):
+        is_for_run = isinstance(action, Wait) and action.after is not None
+        if is_for_run or ReasonCode.AWAITS_DATES.is_in(reason):
             found.append((run, index, opened))
     return found
 
