@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import ast
 import asyncio
-import posixpath
-import re
 from collections import defaultdict
 from collections.abc import Iterator
 from importlib.util import resolve_name
 
 from grampus.api.definitions.code import Code
+from grampus.domain.definition.used_files import UsedFiles
 from grampus.domain.workflow import Http, Notebook, Python, Score, Shell, Sql, Task
 
-_WORD = re.compile(r"[\w./-]+")
 #: A module, and a name in it. With the name "", it is the module itself.
 _Name = tuple[str, str]
 
@@ -28,7 +26,7 @@ class TaskCode:
     """The code in one bundle."""
 
     def __init__(self, code: Code) -> None:
-        self._code = code
+        self._code, self._used = code, UsedFiles(code.files, code.text)
         self._modules: dict[str, _Module] = {}
         self._functions: dict[str, list[str]] = {}
 
@@ -47,9 +45,8 @@ class TaskCode:
             case Sql(file=str(file)) | Notebook(file=str(file)) if file in self._code.files:
                 return self._code.files[file].CRC
             case Shell(command=command):
-                paths = (posixpath.join(task.cwd or "", word) for word in _WORD.findall(command))
-                files = (self._code.files.get(posixpath.normpath(path)) for path in paths)
-                return [file.CRC for file in files if file is not None]
+                files = self._used.named_by(command, task.cwd or "")
+                return [self._code.files[file].CRC for file in files]
         return None
 
     def _function(self, call: str) -> list[str]:

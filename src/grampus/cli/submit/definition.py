@@ -33,6 +33,7 @@ from grampus.sdk.loading.dataset_folders import check_dataset_folders
 from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.loading.note_workflow import allowed_name
 from grampus.sdk.loading.required_files import with_digests
+from grampus.sdk.loading.variable_search import VariableSearch
 from grampus.sdk.loading.yaml.file import read_yaml
 from grampus.system.project_root import as_job
 
@@ -317,7 +318,7 @@ def load_job(
     workflow, bundle = declared[0].workflow, sent.pack()
     workflow = msgspec.structs.replace(workflow, tasks=(with_checkout(workflow.tasks[0], sent),))
     if bundle is not None:
-        tasks = with_digests(workflow.tasks, bundle)
+        tasks = tuple(map(VariableSearch(bundle).note_in, with_digests(workflow.tasks, bundle)))
         workflow = msgspec.structs.replace(workflow, bundle=ids.content_hash(bundle), tasks=tasks)
     return as_checked_job(Loaded(workflow, bundle, source, declared[0].notes))
 

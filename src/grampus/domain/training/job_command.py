@@ -6,7 +6,7 @@ from __future__ import annotations
 import re
 import shlex
 
-from grampus.domain.training.job_files import JOB_TASK, MAX_KEPT
+from grampus.domain.training.job_files import JOB_TASK
 from grampus.domain.workflow import Python, Score, Shell, Task, Workflow
 
 _EXEC = re.compile(r"(?:^|; )(exec .*)", re.DOTALL)
@@ -42,7 +42,7 @@ def job_variables(workflow: Workflow) -> dict[str, str]:
     return {
         name: _with_placeholders(text).replace('{{ "{" }}', "{")
         for name, text in (submitted[0].env if submitted else {}).items()
-        if name != MAX_KEPT and not text.startswith("{{ secrets.")
+        if not name.startswith("_GRAMPUS_") and not text.startswith("{{ secrets.")
     }
 
 

@@ -269,8 +269,8 @@ def _loaded(
         workflow, bundle = msgspec.structs.replace(workflow, bundle=read.stored), None
     if bundle is not None:
         digests = digests_of(bundle)
-        name, tasks = digests.whole, with_digests(workflow.tasks, digests)
-        workflow = msgspec.structs.replace(workflow, bundle=name, tasks=tasks)
+        tasks = tuple(map(digests.variables.note_in, with_digests(workflow.tasks, digests)))
+        workflow = msgspec.structs.replace(workflow, bundle=digests.whole, tasks=tasks)
     return Loaded(
         workflow,
         bundle,

@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import io
 import zipfile
+from functools import cached_property
 
 from msgspec.structs import replace
 
@@ -21,6 +22,7 @@ from grampus.domain.definition.project_lines import (
 )
 from grampus.domain.definition.requirements import local_path, with_digest
 from grampus.domain.workflow import Task
+from grampus.sdk.loading.variable_search import VariableSearch
 from grampus.sdk.tracing.uv_projects import (
     has_dynamic_dependencies,
     local_paths,
@@ -42,6 +44,10 @@ class Digests:
             with zipfile.ZipFile(io.BytesIO(self._bundle)) as archive:
                 self._known[path] = _digest(archive, path)
         return self._known[path]
+
+    @cached_property
+    def variables(self) -> VariableSearch:
+        return VariableSearch(self._bundle)
 
 
 def with_digests(tasks: tuple[Task, ...], bundle: bytes | Digests) -> tuple[Task, ...]:

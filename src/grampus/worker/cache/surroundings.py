@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from grampus.domain.cache.keys import digest
 from grampus.domain.graph import templated_fields
+from grampus.domain.named_variables import NAMED_VARIABLES
 from grampus.domain.templates.template import texts_in
 from grampus.domain.workflow import Python
 from grampus.protocol import Invocation
@@ -70,7 +71,9 @@ def surroundings_of(
     for name, text in sorted(variables.items()):
         if not name.startswith("GRAMPUS_"):
             environment[f"the variable {name}"] = text
-    text = "\n".join(texts_in([part.value for part in templated_fields(task)]))
+    # The files that it really reads say which variables it uses.
+    parts = [part for part in templated_fields(task) if part.field != f"env.{NAMED_VARIABLES}"]
+    text = "\n".join(texts_in([part.value for part in parts]))
     call = task.action.call if isinstance(task.action, Python) else ""
     return Surroundings(
         roots,

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from grampus.domain.airflow.homes import UNUSED_HOME
 from grampus.domain.client_variables import CLIENT_VARIABLES
+from grampus.domain.named_variables import chooses_mlflow
 from grampus.domain.previous_release import is_for_previous_warden
 from grampus.domain.spark import bare_submit_warning
 from grampus.domain.tracking.metric_lines import RESUMED_FIELD
@@ -393,7 +394,7 @@ class LaunchSteps:
     def _offer_mlflow(self, attempt: _Attempt, process: Process) -> Process:
         """Leads MLflow's client to the cluster, unless the task or its worker names a server."""
         task = attempt.task
-        names_server = URI_VARIABLE in process.env or URI_VARIABLE in task.env
+        names_server = URI_VARIABLE in process.env or chooses_mlflow(task)
         if self.mlflow is None or attempt.staged.mlflow is None or names_server:
             return process
         if task.airflow is None and isinstance(task.action, Shell | Python | Notebook):
