@@ -134,7 +134,7 @@ def test_a_result_without_rows_has_its_columns() -> None:
     assert rows == []
     assert rows.types == {
         "n": "integer",
-        "money": "decimal",
+        "money": "decimal(2,1)",
         "size": "float",
         "at": "timestamp",
         "text": "text",

@@ -4,10 +4,12 @@ import csv
 import datetime
 import io
 import json
+import re
 import sys
 from dataclasses import dataclass
 from decimal import Decimal
 from pathlib import Path
+from types import SimpleNamespace
 from typing import NamedTuple
 
 import pytest
@@ -16,7 +18,7 @@ from grampus.domain.scalars.column_types import Rows, read_types
 from grampus.domain.scalars.database_values import decode_marked, encode_marked
 from grampus.domain.values.export import FILE
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.sql.column_types import find_types
+from grampus.tasks.sql.column_types import declared_types, find_types
 from grampus.tasks.sql.rows import as_objects
 from grampus.tasks.tables import export as exporting
 from grampus.tasks.values.encoding import encode
@@ -308,7 +310,8 @@ def test_the_rows_of_a_database_get_their_types_back():
 
 def stored(rows, columns, dialect="duckdb"):
     """Returns what an export gets for a query. `columns` has the driver's type for each name."""
-    types = find_types(list(columns), rows, list(columns.items()), dialect)
+    cursor = SimpleNamespace(description=list(columns.items()))
+    types = find_types(list(columns), rows, declared_types(cursor, dialect))
     objects = as_objects(list(columns), rows, dialect)
     _, data = encode(Rows(objects, types))
     assert json.loads(data) == objects
@@ -338,7 +341,7 @@ def test_columns_without_values_keep_their_names_and_types(rows):
 
     kinds = {
         "VARCHAR": "string", "BOOLEAN": "bool", "INTEGER": "int64", "DOUBLE": "double",
-        "BLOB": "binary", "DECIMAL(9,2)": "decimal128(38, 9)", "DATE": "date32[day]",
+        "BLOB": "binary", "DECIMAL(9,2)": "decimal128(9, 2)", "DATE": "date32[day]",
         "TIME": "time64[us]", "TIMESTAMP": "timestamp[us]", "UUID": "string",
         "TIMESTAMP WITH TIME ZONE": "timestamp[us, tz=UTC]",
     }  # fmt: skip
@@ -346,6 +349,43 @@ def test_columns_without_values_keep_their_names_and_types(rows):
     assert cells(stored(rows, columns))[0] == list(columns)
     exporting.export(stored(rows, columns), "parquet")
     assert [str(each) for each in read_schema(FILE).types] == list(kinds.values())
+
+
+def test_the_types_of_duckdb_and_values_at_their_ends():
+    from pyarrow.parquet import read_table
+
+    def nested(id, **children):
+        return SimpleNamespace(id=id, children=list(children.items()))
+
+    price = nested("struct", prices=nested("list", child="DECIMAL(4,1)"))
+    kinds = {"id": "UBIGINT", "sum": "HUGEINT", "price": price, "doc": "JSON", "until": "DATE"}
+    row = (2**64 - 1, 10**30, {"prices": [Decimal("1.5"), None]}, "{}", "infinity")
+    exporting.export(stored([row], kinds), "parquet")
+    table = read_table(FILE)
+    assert table["until"].cast("int32").to_pylist() == [2**31 - 1]
+    assert tuple(table.drop(["until"]).to_pylist()[0].values()) == row[:-1]
+    assert table["price"].type == pa.struct({"prices": pa.list_(pa.decimal128(4, 1))})
+
+
+@pytest.mark.parametrize(
+    ("kind", "value"),
+    [
+        ("DECIMAL", Decimal("1e20")),
+        ("DECIMAL", Decimal("1.5e-18")),
+        ("DECIMAL", Decimal("NaN")),
+        ("INTERVAL", "1 mon"),
+        ("DATE", "0000-00-00"),
+    ],
+)
+def test_a_value_that_its_declared_type_cant_hold_is_refused(kind, value):
+    with pytest.raises(TaskFailure, match=f"'x' has the value {re.escape(str(value))},.* Cast"):
+        parquet(stored([(None,), (value,)], {"x": kind}))
+
+
+def test_csv_has_the_nan_and_the_times_of_a_query():
+    row = (float("nan"), datetime.datetime(2026, 1, 2, 12), "2026-01-02T12", Decimal("9.50"))
+    kinds = {"a": "DOUBLE", "b": "TIMESTAMP", "c": "VARCHAR", "d": "DECIMAL(4,2)"}
+    assert cells(stored([row], kinds))[1] == ["NaN", "2026-01-02 12:00:00", "2026-01-02T12", "9.50"]
 
 
 @pytest.mark.parametrize("data", [b"[]", b"[1 ]", b"[1\t \t  ]", b'"a"', b'[{"a":1}] ', b"[\t\t]"])

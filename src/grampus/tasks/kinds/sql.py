@@ -28,7 +28,7 @@ from grampus.tasks.reports.run_warnings import warn
 from grampus.tasks.sql.binary_columns import check_binary_columns
 from grampus.tasks.sql.binding import Bound
 from grampus.tasks.sql.cancel import cancelled_by_term
-from grampus.tasks.sql.column_types import find_types
+from grampus.tasks.sql.column_types import declared_types, find_types
 from grampus.tasks.sql.engine import count_further_results, engine_for
 from grampus.tasks.sql.file_location import refuse_lost_writes
 from grampus.tasks.sql.file_templates import find_template
@@ -38,6 +38,7 @@ from grampus.tasks.sql.reader import MYSQL
 from grampus.tasks.sql.rows import as_objects, distinct_names
 from grampus.tasks.sql.script import Script, cause_of, names_of
 from grampus.tasks.sql.script_log import ScriptLog
+from grampus.tasks.sql.sqlite_types import sqlite_types
 from grampus.tasks.sql.statements import Statement, split_statements
 
 Output = list[dict[str, Any]] | dict[str, str]
@@ -74,7 +75,9 @@ def run(
     try:
         with file_check, engine.begin() as connection, guard(engine, connection):
             log = ScriptLog(connection)
-            rows = script.run(connection, partial(_execute, action, scope, log), log)
+            rows = script.run(
+                connection, partial(_execute, action, scope, log, statements[-1]), log
+            )
             for inserted in script.inserted():
                 check_binary_columns(connection, *inserted)
     except exc.SQLAlchemyError as error:
@@ -94,6 +97,7 @@ def _execute(
     action: Sql,
     scope: Mapping[str, Any],
     log: ScriptLog,
+    last: Statement,
     connection: sqlalchemy.Connection,
     clause: Bound,
     is_last: bool,
@@ -111,7 +115,7 @@ def _execute(
             tz = scope["tick"]["tz"]
             output = read_out_params(out_params, cursor.description, rows, dialect, tz)
         elif limit != 0:
-            output = _as_objects(result, rows, dialect)
+            output = _as_objects(result, rows, dialect, last)
         count = cursor.rowcount if limit == 0 else max(cursor.rowcount, len(rows))
         if dialect == "sqlite" and limit == 0:
             count = -1  # SQLite counts only the rows that are fetched.
@@ -149,7 +153,7 @@ def _fetch(cursor: Any, max_rows: int | None) -> list[Any]:
 
 
 def _as_objects(
-    result: sqlalchemy.CursorResult[Any], rows: list[Any], dialect: str
+    result: sqlalchemy.CursorResult[Any], rows: list[Any], dialect: str, query: Statement
 ) -> list[dict[str, Any]]:
     """The names of columns are those of SQLAlchemy, which writes `id` for the `ID` of Oracle."""
     names = list(result.keys())
@@ -161,7 +165,11 @@ def _as_objects(
     if dialect == "postgresql":
         mark_json_columns(objects, result.cursor.description or ())
         warn_of_json_nulls(objects, result.cursor)
-    return Rows(objects, find_types(columns, rows, result.cursor.description, dialect))
+    if dialect == "sqlite":
+        declared = sqlite_types(result.cursor.connection, query, rows, len(columns))
+    else:
+        declared = declared_types(result.cursor, dialect)
+    return Rows(objects, find_types(columns, rows, declared))
 
 
 def _text(action: Sql, scope: Mapping[str, Any], bundle: str | None, dialect: str) -> str:

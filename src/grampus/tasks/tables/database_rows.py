@@ -1,61 +1,16 @@
-"""Gives the rows of a `sql` task the types that they had in the database."""
+"""Restores the values of a `sql` task's rows that JSON has as text."""
 
 from __future__ import annotations
 
 import base64
-from collections.abc import Callable
-from datetime import date, datetime, time
 from decimal import Decimal
 from typing import Any
 
-from grampus.domain.scalars.column_types import ColumnType, Rows
-from grampus.domain.scalars.database_values import BytesText, NumberText, has_types
-
-_READERS: dict[ColumnType, Callable[[str], object]] = {
-    "date": date.fromisoformat,
-    "time": time.fromisoformat,
-    "timestamp": datetime.fromisoformat,
-    "instant": datetime.fromisoformat,
-}
+from grampus.domain.scalars.database_values import BytesText, NumberText
 
 
-def with_own_types(value: Any) -> Any:
-    """Any other result stays as it is."""
-    if isinstance(value, Rows):
-        return Rows(_restore_times(_restore(value), value.types), value.types)
-    return _restore(value) if has_types(value) else value
-
-
-def empty_column(kind: ColumnType, length: int) -> Any:
-    """Returns an Arrow array in which every value is missing."""
-    import pyarrow
-
-    types = {
-        "text": pyarrow.string(),
-        "boolean": pyarrow.bool_(),
-        "integer": pyarrow.int64(),
-        "float": pyarrow.float64(),
-        "decimal": pyarrow.decimal128(38, 9),
-        "bytes": pyarrow.binary(),
-        "date": pyarrow.date32(),
-        "time": pyarrow.time64("us"),
-        "timestamp": pyarrow.timestamp("us"),
-        "instant": pyarrow.timestamp("us", "UTC"),
-    }
-    return pyarrow.nulls(length, types[kind])
-
-
-def _restore_times(
-    rows: list[dict[str, Any]], types: dict[str, ColumnType]
-) -> list[dict[str, Any]]:
-    for name, kind in types.items():
-        for row in rows:
-            if row[name] is not None:
-                row[name] = _READERS[kind](row[name])
-    return rows
-
-
-def _restore(value: Any) -> Any:
+def restore(value: Any) -> Any:
+    """Returns a value with bytes and numbers in place of their marked texts."""
     match value:
         case BytesText():
             return base64.b64decode(value)
@@ -67,7 +22,16 @@ def _restore(value: Any) -> Any:
         case float():
             return float(value)
         case dict():
-            return {name: _restore(each) for name, each in value.items()}
+            return {name: restore(each) for name, each in value.items()}
         case list():
-            return [_restore(each) for each in value]
+            return [restore(each) for each in value]
     return value
+
+
+def for_csv(value: Any, kind: object) -> Any:
+    """NaN is a value in a database, so it must not become an empty cell."""
+    if isinstance(value, NumberText) and value.lower() == "nan":
+        return "NaN"
+    if kind in ("timestamp", "instant") and isinstance(value, str) and value[10:11] == "T":
+        return f"{value[:10]} {value[11:]}"
+    return restore(value)

@@ -11,7 +11,6 @@ from typing import Any, BinaryIO
 from grampus.domain.values.export import FILE, TableFormat
 from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.tables.cells import Csv
-from grampus.tasks.tables.database_rows import with_own_types
 from grampus.tasks.tables.kinds import Table, as_table
 
 #: A table is converted in slices of so many cells, which limits the memory that this takes.
@@ -19,7 +18,7 @@ CSV_CELLS, PARQUET_CELLS = 500_000, 4_000_000
 
 
 def export(value: Any, format: TableFormat) -> None:
-    table = as_table(with_own_types(value))
+    table = as_table(value)
     try:
         with open(FILE, "wb") as file:
             if format == "parquet":

@@ -13,9 +13,10 @@ from itertools import chain, compress
 from typing import Any, BinaryIO
 
 from grampus.domain.scalars.column_types import Rows
+from grampus.domain.scalars.database_values import has_types
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.tables.cells import Csv, fields_of
-from grampus.tasks.tables.database_rows import empty_column
+from grampus.tasks.tables.database_rows import for_csv, restore
 
 
 class Table:
@@ -43,6 +44,8 @@ def as_table(value: Any) -> Table:
         return _Arrow(value)
     if isinstance(value, Rows):
         return _QueryRows(value)
+    if type(value) is list and has_types(value):
+        return _Rows(restore(value))
     if type(value) in (list, tuple):
         return _Rows(value)
     raise TaskFailure(
@@ -130,12 +133,22 @@ class _QueryRows(_Rows):
         self._types = rows.types
         self.names = self._keys = self._keys or list(rows.types)
 
+    def write_csv(self, start: int, stop: int, csv: Csv) -> None:
+        rows, kinds = self._rows[start:stop], self._types
+        csv.write([csv.cell(for_csv(row[x], kinds.get(x))) for row in rows] for x in self.names)
+
     def to_arrow(self) -> Any:
-        table = super().to_arrow()
-        for at, name in enumerate(self.names):
-            if name in self._types and table[name].null_count == self.length:
-                table = table.set_column(at, name, empty_column(self._types[name], self.length))
-        return table
+        import pyarrow
+
+        from grampus.tasks.tables.declared_columns import declared_column
+
+        def column(name: str) -> Any:
+            values = [row[name] for row in self._rows]
+            if name in self._types:
+                return declared_column(name, self._types[name], values)
+            return _arrow_table([name], [restore(values)])[name]
+
+        return pyarrow.table(list(map(column, self.names)), names=self.names)
 
 
 def _as_dict(cell: Any) -> Any:
