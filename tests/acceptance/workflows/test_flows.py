@@ -208,6 +208,7 @@ def test_an_imported_job_is_stored_like_one_that_is_posted(ground, client) -> No
 def test_a_held_version_says_so_wherever_it_is_met(ground, client) -> None:
     post(ground, AS_JSON | {"name": "old", "held": "its window has moved"})
     assert "held      its window has moved" in ground.cli("workflow", "show", "old").stdout
+    assert "HELD" in ground.cli("workflow", "list").stdout
     until(lambda: "held_workflow" in {each.kind for each in client.cluster().conditions})
     post(ground, AS_JSON | {"name": "old"})
     until(lambda: "held_workflow" not in {each.kind for each in client.cluster().conditions})

@@ -174,6 +174,8 @@ def list_(
         active = str(each.active_runs)
         tasks = str(each.task_count or len(each.definition.get("tasks", ())))
         state = f"PAUSED{until_text(each.paused_until)}" if each.paused else "ACTIVE"
+        if each.definition.get("held"):
+            state = "HELD"
         if each.name in paused:
             state += f", {paused[each.name]}"
         if each.failing:
