@@ -240,7 +240,7 @@ class LeaderServices:
             self.leadership.held.is_set,
         )  # fmt: skip
         self.released_blobs = ReleasedBlobs(
-            blobs, reads, replica.read_barrier, self.clock, is_single_node=log_peers is None
+            blobs, reads, replica.read_barrier, self.clock, self.retention.complete_deletions
         )
         self.status = NodeStatus(replica, self.leadership, self.workers)
         self.diagnostics = Collector(

@@ -430,7 +430,7 @@ class ClusterNode:
             services.run_gateway(),
             in_background("ordering callbacks", self._callbacks.run),
             in_background("sharing the keys of secrets", services.vault.keys.share),
-            in_background("removing old versions of notes", services.released_blobs.run),
+            in_background("freeing the space of deletions", services.released_blobs.run),
             in_background("maintaining the bucket", self._bucket.run),
             in_background("handing over for the bucket", self._bucket_handover.run),
             self._upkeep.run(),

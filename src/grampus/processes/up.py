@@ -286,7 +286,7 @@ class StandaloneNode:
             services.run_gateway(),
             services.run_experiments(),
             in_background("sharing the keys of secrets", services.vault.keys.share),
-            in_background("removing old versions of notes", services.released_blobs.run),
+            in_background("freeing the space of deletions", services.released_blobs.run),
             in_background("maintaining the bucket", self._bucket.run),
             self._upkeep.run(),
             in_background("watching the disk", self._disk_alert.run),
@@ -299,6 +299,7 @@ class StandaloneNode:
         )
         worker = self._make_worker(listener.port, ca)
         self._bucket.cache.in_use = worker.blobs_in_use
+        self._services.released_blobs.in_use = worker.blobs_in_use
         (working,) = tasks.start(worker.run())
         registered = group.create_task(worker.registered.wait())
         failed = group.create_task(tasks.failed.wait())

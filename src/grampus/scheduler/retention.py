@@ -1,4 +1,4 @@
-"""Deletes old runs, notes, versions of datasets and audit rows, and blobs without a reference.
+"""Deletes old runs, notes, versions of datasets and audit rows, and uploads that were never used.
 
 Deletion cannot be undone, so nothing is deleted during the first day of a doubt about the clock
 (see `trusted_clock`).
@@ -17,7 +17,7 @@ from itertools import accumulate
 from grampus.errors import GrampusError
 from grampus.ledger.access.commands import ForgetAccess
 from grampus.ledger.access.queries import has_forgettable
-from grampus.ledger.datasets.expiry import next_expiries
+from grampus.ledger.datasets.expiry import next_expiries, next_sweep
 from grampus.ledger.datasets.idle_turns import next_turn_expiry
 from grampus.ledger.lineage.tracing import trace_next
 from grampus.ledger.notes.commands import ForgetNotes
@@ -93,8 +93,7 @@ class Retention:
             await self._proposer.propose(lineage)  # Its runs may be about to be deleted.
         deleted = await self._delete_old_runs(now) if leads else 0
         if leads:
-            while release := await self._reads.query_with_retries(next_release, now):
-                await self._proposer.propose(release)
+            await self._release(now)
             while expiries := await self._reads.query_with_retries(next_expiries, now):
                 for expiry in expiries:
                     await self._proposer.propose(expiry)
@@ -106,6 +105,16 @@ class Retention:
         await self._proposer.read_barrier()
         await self._remove_old_blobs(now / 1000 - (MIN_BLOB_AGE_S if leads else 2 * MIN_BLOB_AGE_S))
         return deleted
+
+    async def complete_deletions(self) -> None:
+        """Releases the blobs of what users have deleted, without waiting for the next round."""
+        if self._is_leader() and self._clock.is_trusted(MAX_CLOCK_DOUBT_MS):
+            await self._release(self._clock.now())
+
+    async def _release(self, now: int) -> None:
+        query = self._reads.query_with_retries
+        while command := await query(next_sweep, now) or await query(next_release, now):
+            await self._proposer.propose(command)
 
     async def _delete_old_runs(self, now: int) -> int:
         """Deletes runs that ended more than `keep_ms` ago, in commands of limited size. Returns

@@ -103,7 +103,7 @@ class LocalBlobStore:
         self._folder = folder
         self._incoming = folder / "incoming"
         self._incoming.mkdir(mode=0o700, parents=True, exist_ok=True)
-        #: Number of backups that are being read. Meanwhile, old versions of notes stay.
+        #: Number of backups that are being read. Meanwhile, released blobs stay.
         self.backups = 0
         #: Set when a blob is refused for lack of space. Whoever can evict blobs resets it.
         self.lacked_room = False

@@ -22,7 +22,9 @@ def test_the_file_has_the_newest_schema():
     ledger.apply(1, 1, [encode_command(RaiseVersion(0, versions.newest()))])
     rows = ledger.database.query("SELECT sql FROM sqlite_schema WHERE name NOT LIKE 'sqlite_%'")
     ledger.close()
-    written = [statement.strip() for statement in normalize(SCHEMA).split(";")[:-1]]
+    written = [statement.strip() for statement in re.split("; (?=CREATE)|;$", normalize(SCHEMA))][
+        :-1
+    ]
     created = [normalize(sql) for (sql,) in rows]
     assert set(written) == set(created), "make the same change in schema.sql as in the scripts"
     assert len(written) == len(created)

@@ -9,6 +9,7 @@ from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger import versions
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.ledger import Ledger
+from grampus.ledger.outputs.released import read_releases
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
     BeginLeadership,
@@ -68,6 +69,10 @@ class Book:
 
     def task(self, run: str, index: int = 0) -> TaskState:
         return self.queries.tasks(run)[index].state
+
+
+def released_blobs(queries: RunQueries, now: int) -> list[str]:
+    return sorted(each.hash for each in read_releases(queries, now))
 
 
 def refused(answer: Any, code: str) -> str:

@@ -20,7 +20,7 @@ from grampus.ledger.notes.commands import (
 )
 from grampus.ledger.notes.pieces import KEEP_UPLOAD_MS
 from grampus.ledger.runs.commands import Refusal, Retain
-from tests.support.worlds.runs_book import Book
+from tests.support.worlds.runs_book import Book, released_blobs
 
 
 def hash_of(text):
@@ -136,7 +136,7 @@ def test_programs_do_not_push_the_version_of_a_person_out_of_the_history():
     kept = ["run 4", "run 3", "run 2", "loop 59", "loop 58", "loop 57", "bob", "typed"]
     assert book.versions("n") == kept
     assert book.size == len("".join(kept))
-    released = sync_queries.released_blobs(book.queries, 1)
+    released = released_blobs(book.queries, 1)
     assert len(released) == 59
     assert not set(released) & set(map(hash_of, kept))
 
@@ -147,7 +147,7 @@ def test_a_blob_is_not_released_while_another_note_has_it():
     for text in ("shared", "1", "2", "3"):
         book.write("n", text)
     assert book.versions("n") == ["3", "2", "1"]
-    assert sync_queries.released_blobs(book.queries, 1) == []
+    assert released_blobs(book.queries, 1) == []
     assert book.size == len("shared123")
 
 
@@ -285,10 +285,10 @@ def test_the_pieces_of_an_upload_come_in_order_and_are_released():
     assert isinstance(add("u", 3, "c"), Refusal)
     assert add("u", 2, "b") == add("u", 2, "b")
     assert isinstance(add("u", 2, "other"), Refusal)
-    assert sync_queries.released_blobs(book.queries, 1) == ["old"]
+    assert released_blobs(book.queries, 1) == ["old"]
     assert add("u", -1, "cc") == add("u", -1, "cc") == [("a", 1), ("b", 1), ("cc", 2)]
     assert isinstance(add("u", -1, "other"), Refusal)
-    assert sync_queries.released_blobs(book.queries, 1) == ["a", "b", "cc", "old"]
+    assert released_blobs(book.queries, 1) == ["a", "b", "cc", "old"]
     add("later", 1, "y", at=2 * KEEP_UPLOAD_MS)
-    assert sync_queries.released_blobs(book.queries, 2 * KEEP_UPLOAD_MS) == ["x"]
+    assert released_blobs(book.queries, 2 * KEEP_UPLOAD_MS) == ["x"]
     assert isinstance(add("left", 2, "z"), Refusal)

@@ -12,7 +12,6 @@ from grampus.domain.workflow import Shell, Task
 from grampus.ledger.alerts.commands import AddAlertRule
 from grampus.ledger.alerts.events import AlertRaised
 from grampus.ledger.cache.queries import read_columns
-from grampus.ledger.notes.sync_queries import released_blobs
 from grampus.ledger.outputs.commands import (
     KeepListed,
     ReleaseListed,
@@ -29,7 +28,7 @@ from grampus.scheduler.workers.reports import ReportWriter
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.values.encoding import readable_part
 from grampus.tasks.values.reading import ResultReader
-from tests.support.worlds.runs_book import Book, refused
+from tests.support.worlds.runs_book import Book, refused, released_blobs
 
 LIST, ELEMENT, FILES = "a" * 64, "b" * 64, "c" * 64
 LARGE = Value("pickle", None, LIST, 20_000)

@@ -82,7 +82,11 @@ class Worker:
         tracking = AttemptTracking(folder)
         self.scratch = Path(tracking.scratch_folder("run/a.1"))
         self.reader = output_reader.OutputReader(results, masked, self, tracking)
-        self.uploaded, self.moves = [], int
+        self.uploaded, self.asked, self.moves = [], [], int
+
+    async def is_stored(self, hash):
+        self.asked.append(hash)
+        return True
 
     async def upload(self, hash, is_column):
         if self.blobs.size(hash) < 0:
@@ -230,6 +234,15 @@ def test_a_column_that_vanishes_during_a_long_upload_is_stored_again(worker, mon
     monkeypatch.setattr(output_reader, "RENEW_AFTER_S", 0)
     worker.upload = upload
     assert worker.load(worker.finish(result_file([A, B]))) == [A, B]
+
+
+@pytest.mark.parametrize(("renew_after", "questions"), [(0, 1), (PATIENCE, 0)])
+def test_the_servers_are_asked_for_a_result_again_after_a_long_upload(
+    worker, monkeypatch, renew_after, questions
+):
+    monkeypatch.setattr(output_reader, "RENEW_AFTER_S", renew_after)
+    worker.finish(result_file([b"x" * 100_000]))
+    assert len(worker.asked) == questions
 
 
 def test_a_lost_column_ends_the_other_fetches_and_names_its_task(worker):

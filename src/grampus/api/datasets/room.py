@@ -8,7 +8,7 @@ from grampus.api.backend import Backend
 from grampus.api.notes.note_room import require_spare
 from grampus.ledger.datasets.early_expiry import next_early_expiries
 from grampus.ledger.datasets.expiry import next_expiries
-from grampus.ledger.datasets.released import released_parts
+from grampus.ledger.outputs.released import has_releases
 
 #: For how many seconds an upload waits until the servers have removed released parts. They may keep
 #: those for a minute, and clients wait for two.
@@ -26,7 +26,7 @@ async def require_dataset_room(backend: Backend, size: int) -> None:
     for early in await query(next_early_expiries, now):
         await backend.propose(early)
     await _expire(backend, now)
-    for _ in range(WAIT_S if await query(released_parts, backend.clock.now()) else 0):
+    for _ in range(WAIT_S if await query(has_releases, backend.clock.now()) else 0):
         await asyncio.sleep(1)
         if await _has_room(backend, size):
             return

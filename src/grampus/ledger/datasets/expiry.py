@@ -72,12 +72,16 @@ def _numbers(name: str, versions: Iterable[str]) -> list[int]:
     return sorted(int(rest) for rest in rests if rest.isdecimal())
 
 
+def next_sweep(queries: RunQueries, now: int) -> SweepPartitions | None:
+    return SweepPartitions(now) if needs_sweep(queries.database, now) else None
+
+
 def next_expiries(queries: RunQueries, now: int) -> list[ExpireVersions | SweepPartitions]:
     """Returns a command for each dataset that has expired versions, once the partitions of the
     deleted ones have been swept."""
     db = queries.database
-    if needs_sweep(db, now):
-        return [SweepPartitions(now)]
+    if sweep := next_sweep(queries, now):
+        return [sweep]
     sql = (
         "SELECT name, trial FROM dataset_version GROUP BY name, trial"
         " HAVING count(*) > ? OR name GLOB ?"

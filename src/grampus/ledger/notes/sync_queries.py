@@ -14,7 +14,7 @@ import msgspec
 from grampus.domain.note_path import is_within
 from grampus.domain.note_sync import Entry, FolderChanges, Move
 from grampus.ledger.notes.events import NoteChanged
-from grampus.ledger.notes.history import KEEP_RELEASED_MS, OF_PEOPLE, PERSON
+from grampus.ledger.notes.history import OF_PEOPLE, PERSON
 from grampus.ledger.notes.queries import newest_revision
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
@@ -154,12 +154,3 @@ def removable_size(queries: RunQueries, of_people: bool) -> int:
         f" WHERE note IN (SELECT id FROM note WHERE deleted IS NOT NULL {only})"
     )
     return size
-
-
-def released_blobs(queries: RunQueries, before: int) -> list[str]:
-    """Returns the blobs that notes have released in the hour before that time, in wall ms."""
-    found = queries.database.query(
-        "SELECT hash FROM note_released WHERE at BETWEEN ? AND ?",
-        (before - KEEP_RELEASED_MS, before),
-    )
-    return [hash for (hash,) in found]

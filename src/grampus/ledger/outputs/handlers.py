@@ -15,6 +15,7 @@ from grampus.domain.training.outcome import KeptFiles
 from grampus.domain.values.layout import refusing_pickle
 from grampus.domain.values.trailer import Description, encode_trailer
 from grampus.ledger.alerts.raising import find_channels, write_alert
+from grampus.ledger.apply_versions import RELEASING_VERSION
 from grampus.ledger.cache import entries
 from grampus.ledger.notes.history import trim_released
 from grampus.ledger.outputs.commands import (
@@ -26,7 +27,7 @@ from grampus.ledger.outputs.commands import (
 )
 from grampus.ledger.outputs.queries import UNUSED_LISTS
 from grampus.ledger.runs.apply.rows import result_rows
-from grampus.ledger.runs.apply.rows.blob_rows import add_refs, drop_ref, release
+from grampus.ledger.runs.apply.rows.blob_rows import add_refs, date_released, drop_ref, release
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
@@ -55,6 +56,9 @@ def release_listed(tx: RunTransaction, command: ReleaseListed) -> None:
 
 
 def release_outputs(tx: RunTransaction, command: ReleaseOutputs) -> None:
+    if tx.version >= RELEASING_VERSION:
+        date_released(tx.db, command.at, MAX_HASHES)
+        trim_released(tx, command.at)
     sql = "SELECT run, task FROM output_expiry WHERE due <= ? ORDER BY due, run, task LIMIT 1"
     if (due := tx.db.one(sql, (command.at,))) is None:
         return

@@ -38,8 +38,9 @@ from grampus.worker.teams.surroundings import Surroundings
 
 log = logging.getLogger("grampus.worker")
 
-#: After uploads that took this long, the servers are asked for a result's columns again.
-RENEW_AFTER_S = 60.0
+#: After uploads that took this long, the servers are asked for the result and the files again. They
+#: may have had the same bytes for a run that was deleted since.
+RENEW_AFTER_S = 20.0
 #: After this many seconds, a failing upload is the worker's trouble.
 STUCK_UPLOAD_S = 30.0
 _UPLOAD_LOST = (
@@ -47,6 +48,8 @@ _UPLOAD_LOST = (
     " during the upload. Run the task again"
 )
 _MAX_DRAWN = 10_000
+#: `BlobTransfer.moves` never returns it.
+_UNCONFIRMED = -1
 
 
 class OutputReader:
@@ -153,8 +156,11 @@ class OutputReader:
         began = loop.time()
         try:
             read = await self._read_all(staged, ended)
-            if read.columns and read.output and loop.time() - began >= RENEW_AFTER_S:
-                read = await self._renew_columns(staged, ended, read)
+            if loop.time() - began >= RENEW_AFTER_S:
+                if read.columns and read.output:
+                    read = await self._renew_columns(staged, ended, read)
+                for hash in staged.uploaded.keys() & _whole_blobs(read):
+                    staged.uploaded[hash] = _UNCONFIRMED
             if await self._confirm_uploads(staged):
                 return read
             read = replace(read, output=None, partial=None, files=None, parts=b"", columns=b"")
@@ -355,6 +361,13 @@ class OutputReader:
         self.collect_metrics(staged)  # Its end may never have been reported.
         if staged.has_secrets:
             self._masked.release(staged.stem, staged.masks, is_clean=staged.is_clean)
+
+
+def _whole_blobs(read: ResultRead) -> set[str | None]:
+    """Leaves out columns, and the parts of datasets, which servers keep for their writer."""
+    value = read.output or read.partial
+    whole = (value.blob if value else None, read.files.blob if read.files else None)
+    return {*whole, *unpack_hashes(read.parts)}
 
 
 def _output_stem(staged: StagedAttempt) -> str:

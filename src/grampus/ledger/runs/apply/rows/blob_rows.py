@@ -10,6 +10,9 @@ from collections.abc import Iterable, Sequence
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.storage.sqlite import Database, Value
 
+#: The time of a release that a trigger has listed, until `date_released`.
+UNDATED = 2**63 - 1
+
 
 def add_blob_refs(tx: RunTransaction, run: str, name: str, hashes: Iterable[str]) -> None:
     """Keeps blobs until the run is deleted. `name` says what needs them within the run."""
@@ -45,6 +48,14 @@ def drop_refs_from_to(db: Database, low: str, high: str) -> None:
 
 def drop_refs_between(db: Database, low: str, high: str) -> None:
     db.execute("DELETE FROM blob_ref WHERE owner > ? AND owner < ?", (low, high))
+
+
+def date_released(db: Database, at: int, limit: int) -> None:
+    db.execute(
+        "UPDATE note_released SET at = ? WHERE hash IN (SELECT hash FROM note_released"
+        " WHERE at = ? ORDER BY hash LIMIT ?)",
+        (at, UNDATED, limit),
+    )
 
 
 def delete_released(db: Database, before: int, limit: int) -> None:
