@@ -106,6 +106,7 @@ def test_a_leader_that_is_alone_answers_neither_write_nor_read(tmp_path: Path) -
         assert leader.replica.in_flight == 0
 
 
+@pytest.mark.teeth
 def test_a_leader_that_reads_without_asking_the_others_is_noticed(tmp_path, monkeypatch):
     """Only about one random seed in a hundred reaches this bug."""
 

@@ -64,6 +64,7 @@ def test_a_sole_voter_tells_its_learner_of_no_term_that_it_may_forget(tmp_path: 
     lose_power_when_it_begins_to_lead(tmp_path)
 
 
+@pytest.mark.teeth
 def test_that_is_noticed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     turn = ReadyLoop._handle_ready
 
@@ -228,6 +229,7 @@ def test_a_folder_that_was_put_back_helps_nobody_to_lead_without_what_it_has_for
     lose_what_the_put_back_has_forgotten(tmp_path)
 
 
+@pytest.mark.teeth
 def test_that_it_would_is_noticed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(
         RollbackDetector, "check_welcome", lambda self, id, *_: not self._checked_by.add(id)

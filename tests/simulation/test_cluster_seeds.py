@@ -29,6 +29,7 @@ def test_a_cluster_agrees_and_answers_whatever_fails(first: int) -> None:
     SEEDS.end_well(range(first, first + BATCH))
 
 
+@pytest.mark.teeth
 def test_a_seed_is_one_history_of_a_cluster() -> None:
     SEEDS.is_one_history(COVERING[0])
 
@@ -57,7 +58,7 @@ def test_the_seeds_of_clusters_reach_what_they_are_for() -> None:
 
 
 @pytest.mark.rotates("seed")
-@pytest.mark.parametrize("seed", COVERING[1:])
+@pytest.mark.parametrize("seed", COVERING)
 def test_the_covering_seeds_end_well_in_turn(seed):
     SEEDS.end_well([seed])
 

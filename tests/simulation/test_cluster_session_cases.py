@@ -173,6 +173,7 @@ def test_no_holder_relies_on_a_session_that_is_over(tmp_path: Path, name: str) -
     assert CASES[name][0](tmp_path) == "silent"
 
 
+@pytest.mark.teeth
 @pytest.mark.parametrize("name", CASES)
 def test_and_who_does_is_noticed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str

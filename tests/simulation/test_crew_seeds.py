@@ -26,6 +26,7 @@ def test_a_short_suspension_during_a_long_one_does_not_wake_the_machine() -> Non
     SEEDS.end_well([1799060982032])
 
 
+@pytest.mark.teeth
 def test_a_seed_is_one_history() -> None:
     SEEDS.is_one_history(COVERING[0])
 
@@ -47,7 +48,7 @@ def test_the_seeds_reach_what_they_are_for() -> None:
 
 
 @pytest.mark.rotates("seed")
-@pytest.mark.parametrize("seed", COVERING[1:])
+@pytest.mark.parametrize("seed", COVERING)
 def test_the_covering_seeds_end_well_in_turn(seed):
     SEEDS.end_well([seed])
 

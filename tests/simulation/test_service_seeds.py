@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.simulation.play import Seeds, soaks
 from tests.support.simulators.node.service_fleet import MODULE, REQUEST_KINDS, run_seed
 
@@ -10,6 +12,7 @@ SEEDS = Seeds(run_seed, MODULE)
 FIXED = (6, 22, 38)
 
 
+@pytest.mark.teeth
 def test_a_seed_is_one_history() -> None:
     SEEDS.is_one_history(FIXED[0])
 
