@@ -7,7 +7,7 @@ GrampusError
 │   └── TooLarge          2   the value exceeds a size limit
 ├── ServerUnreachable     3   no server answers at the known addresses
 │   ├── NoQuorum          3   no majority of the servers is available: nothing happened
-│   └── OutcomeUnknown    3   no answer arrived in time: it may have happened, or may still happen
+│   └── OutcomeUnknown    3   no answer arrived in time: it may have happened
 ├── Refused               4   the server understood the request and declined it
 │   ├── Overloaded        4   the server has too much to do: try again after `retry_after` seconds
 │   ├── Forbidden         4   the user or token lacks the role that the request needs
@@ -150,8 +150,8 @@ class NoQuorum(ServerUnreachable):
 
 
 class OutcomeUnknown(ServerUnreachable):
-    """No answer arrived in time. The request may have been executed, or may still be. A read shows
-    the current state."""
+    """No answer arrived in time. The request may have been executed. A read shows whether it was,
+    because the client raises this only when it can't be any more."""
 
 
 class Refused(GrampusError):

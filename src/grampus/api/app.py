@@ -37,6 +37,7 @@ from grampus.api.http.request_guard import (
 )
 from grampus.api.http.stream_turns import StreamTurns
 from grampus.api.http.switched_connections import SwitchedConnections
+from grampus.api.http.write_headers import WriteHeaders
 from grampus.api.http.wrong_base import refuse_wrong_base
 from grampus.api.identity.authentication import Authenticator
 from grampus.api.identity.on_behalf import OnBehalf
@@ -284,6 +285,7 @@ def create_app(
     url = backend.url if isinstance(backend, Backend) else None
     app.add_middleware(StreamTurns)
     app.add_middleware(OnBehalf, backend=backend, directory=directory, authenticator=authenticator)
+    app.add_middleware(WriteHeaders, backend=backend)
     app.add_middleware(RequestSenders)
     app.add_middleware(Compression)
     app.add_middleware(HeadRequests)

@@ -258,6 +258,10 @@ class CheckedClock(Clock, Protocol):
         """Returns why schedules are held back, as a text; "" if they are not."""
         ...
 
+    def leader_now(self) -> int:
+        """Returns the time by which the deadlines of writes are judged."""
+        ...
+
     def trust(self) -> None:
         """Accepts the present time as correct, after a user has confirmed it."""
         ...

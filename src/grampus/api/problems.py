@@ -87,6 +87,7 @@ KINDS: dict[str, tuple[int, str]] = {
     "wrong-cluster": (421, "The server belongs to another cluster"),
     "invalid-input": (422, "The input is not valid"),
     "precondition-required": (428, "The request must say which state it has seen"),
+    "deadline": (428, "The write needs a deadline that has not passed; nothing was changed"),
     "overloaded": (429, "The server is overloaded"),
     "internal": (500, "Internal error of the server"),
     "stopped": (503, "The server is stopping; nothing was changed"),

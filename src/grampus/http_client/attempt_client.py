@@ -27,9 +27,9 @@ from grampus.errors import (
     ServerUnreachable,
 )
 from grampus.http_client.address import Address
-from grampus.http_client.connections import Response
 from grampus.http_client.contact import CONTACT_VARIABLE, read_contact
 from grampus.http_client.transport import Transport
+from grampus.http_client.writes import ClusterTime
 
 T = TypeVar("T")
 
@@ -53,6 +53,8 @@ class AttemptClient(Transport):
 
     #: The server that has last answered this process. New clients try it first.
     _last_url: ClassVar[str] = ""
+    #: Most clients send one request, and would each have to ask for it.
+    _shared_time: ClassVar[ClusterTime] = ClusterTime()
 
     def __init__(self, environ: Mapping[str, str] = os.environ, *, waits: bool = True) -> None:
         """Pass `waits=False` if you have something better to do during an outage. Raises
@@ -61,16 +63,13 @@ class AttemptClient(Transport):
         if not self._given:
             raise ServerUnreachable("this attempt has no server to connect to")
         super().__init__(self._given, TIMEOUT_S)
+        self._time = self._shared_time
         self._contact_file, self._waits = environ.get(CONTACT_VARIABLE, ""), waits
         self._learn_servers()
 
     @property
     def addresses(self) -> list[Address]:
         return list(self._order.addresses)
-
-    def request(self, method: str, path: str, **options: Any) -> Response:
-        send = partial(super().request, method, path, **options)
-        return self.patiently(send, idempotent=options.get("idempotent", True))
 
     def download(self, path: str, file: Path, *more: Any, **options: Any) -> int:
         return self.patiently(partial(super().download, path, file, *more, **options))

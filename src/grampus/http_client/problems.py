@@ -194,7 +194,7 @@ def unreachable_error(tried: Sequence[str]) -> ServerUnreachable:
 
 
 def outcome_unknown_error(tried: Sequence[str]) -> OutcomeUnknown:
-    """Returns the error of a request that must not be repeated, and that a server may have got."""
+    """Returns the error of a write that a server may have got."""
     text = "\n  ".join(["the request may have been carried out", *tried])
     return OutcomeUnknown(f"{text}\n{_CHECK_FIRST}")
 

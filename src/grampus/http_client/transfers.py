@@ -60,7 +60,7 @@ def upload(
     work: int = 0,
 ) -> None:
     """`on_sent` receives the progress of a large upload. Raises GrampusError."""
-    put = partial(transport.request, "PUT", path, query=query)
+    put = partial(transport.request, "PUT", path, query=query, is_write=False)
     if len(data) <= LARGE_UPLOAD_BYTES or isinstance(transport, AttemptClient):
         put(content=data, headers=_BINARY, work=work)
         return

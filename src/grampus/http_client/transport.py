@@ -5,6 +5,8 @@ idempotent is repeated: at the next address when one does not answer, and after 
 a server is overloaded. Both have limits. `address_order` decides which address is next.
 While there are further addresses, a server that hangs or cannot be reached delays a request by a
 few seconds, and not by the whole deadline.
+A request that may change something has an ID and a deadline (`writes`). If a copy of it gets no
+response, the call ends only when that copy can't take effect any more.
 The proxies of the environment are not used, because a token must not pass through them.
 """
 
@@ -18,7 +20,7 @@ from contextlib import closing, contextmanager, suppress
 from copy import copy
 from functools import partial
 from pathlib import Path
-from typing import Any, BinaryIO, NoReturn
+from typing import Any, BinaryIO, NoReturn, TypeVar
 from urllib.parse import urlencode
 
 import msgspec
@@ -30,6 +32,7 @@ from grampus.errors import (
     Lagging,
     NoQuorum,
     NotLeader,
+    OutcomeUnknown,
     Overloaded,
     Refused,
     ServerUnreachable,
@@ -42,6 +45,7 @@ from grampus.http_client.address_order import AddressOrder
 from grampus.http_client.author import author_header, run_header
 from grampus.http_client.connections import (
     ConnectionPool,
+    ConnectTimedOut,
     ExchangeFailed,
     NotConnected,
     Response,
@@ -56,7 +60,10 @@ from grampus.http_client.problems import (
     raise_problem,
     unreachable_error,
 )
+from grampus.http_client.writes import WRITE_HEADER, ClusterTime, Write
 from grampus.system.portable import BINARY, IS_WINDOWS, NO_FOLLOW
+
+T = TypeVar("T")
 
 #: Has the apply version of the definitions that it can read (`api/http/old_clients.py`).
 USER_AGENT = "grampus/15"
@@ -76,7 +83,12 @@ CHECKED_BYTES_PER_S = 5_000
 DOWNLOAD_TIMEOUT_S = 60.0
 #: Timeout in seconds for a connection to one address while there are further ones.
 CONNECT_TIMEOUT_S = 3.0
-#: Path and timeout in seconds of a request whose only purpose is to hear of new servers.
+#: How often a write is sent again at once because of its deadline.
+MAX_DEADLINE_REFUSALS = 4
+#: Seconds between two tries to end the lost copies of a write.
+SETTLE_PAUSE_S = 0.2
+#: Path and timeout in seconds of a request that is only sent for its headers: to hear of new
+#: servers, or to end the lost copies of a write.
 REFRESH_PATH, REFRESH_TIMEOUT_S = "/api/v1/me", 1.0
 #: The only path of the cluster API whose answer may be stale.
 SNAPSHOT = "/api/v1/cluster/snapshot"
@@ -90,6 +102,8 @@ SEEN_HEADER = "Grampus-Seen"
 STALE_HEADER = "Grampus-Stale"
 #: Header of a stream with the seconds between its signs of life.
 HEARTBEAT_HEADER = "Grampus-Heartbeat"
+#: The statuses with which a server or a proxy stops waiting for a write that may still go on.
+_UNKNOWN_OUTCOME = (502, 504)
 
 
 class Transport:
@@ -121,6 +135,7 @@ class Transport:
         self._address_timeout = address_timeout
         self._max_overload_wait_ms = max_overload_wait_ms
         self._clock = SystemClock()
+        self._time = ClusterTime()
         self._connections = ConnectionPool()
         #: Id of the cluster that answered first, or "". Requests name it from then on, so that
         #: servers of another cluster refuse them.
@@ -183,7 +198,7 @@ class Transport:
 
     def _copy(self, addresses: Sequence[Address], timeout: float) -> Transport:
         other = Transport(addresses, timeout, find=self._find, known=self.known)
-        other._cluster = self._cluster
+        other._cluster, other._time = self._cluster, self._time
         return other
 
     def demote_first(self) -> None:
@@ -217,8 +232,8 @@ class Transport:
         allow_missing: bool = False,
         retry_overloaded: bool = True,
         wait: int = 0,
-        is_start: bool = False,
         work: int = 0,
+        is_write: bool = True,
     ) -> Response:
         """Returns the response if its status is 2xx, else raises GrampusError.
 
@@ -228,9 +243,9 @@ class Transport:
         `retry_overloaded`: repeat the request later when a server is overloaded.
         `wait`: seconds for which the server may delay its answer until what is asked for has
             happened (`Prefer: wait`). They are not part of the timeout.
-        `is_start`: raise OutcomeUnknown if no server answers, but one may have received the
-            request. The same command of a user would send another one, and start something twice.
         `work`: seconds that the server may need for this request beyond the timeout.
+        `is_write`: False if it does no harm when the request arrives late or twice. That is
+            assumed for reads, and for files, because nobody knows how long their upload takes.
         """
         sent = {"Accept": "application/json", **(headers or {})}
         if wait:
@@ -240,17 +255,78 @@ class Transport:
             sent["Content-Type"] = "application/json"
         if path.startswith("/api/v1/") and len(content or b"") <= LARGE_UPLOAD_BYTES:
             sent[LARGE_HEADER] = "refuse"
+        is_write = is_write and method not in ("GET", "HEAD") and path.startswith("/api/v1/")
+        is_write = is_write and not isinstance(content, FileBody)
+        write = Write(self._time, self._clock, idempotent) if is_write else None
+        target = _target(path, self._parameters(method, path, query))
+        send = partial(self._send, method, target, content, sent, idempotent, write)
+        ask = partial(self._ask, send, sent, wait + work, write, allow_missing, retry_overloaded)
+        if write is None:
+            return self.patiently(ask, idempotent=idempotent)
+        try:
+            response = self.patiently(ask, idempotent=idempotent)
+        except Exception as error:
+            self._settle(write)
+            # These errors say that nothing has happened, which only holds for the last copy.
+            is_denial = isinstance(error, ServerUnreachable | Overloaded | NotLeader | Lagging)
+            if write.has_lost_copy and is_denial and not isinstance(error, OutcomeUnknown):
+                raise outcome_unknown_error([str(error)]) from error
+            raise
+        self._settle(write)
+        return response
+
+    def patiently(self, send: Callable[[], T], *, idempotent: bool = True) -> T:
+        """Calls `send`. A subclass may repeat it through an outage."""
+        return send()
+
+    def _settle(self, write: Write) -> None:
+        """Returns when no lost copy of the write can take effect any more: a server has ended them,
+        their deadline has passed, or no server is running that could still have one."""
+        while write.time_left:
+            are_all_down = True
+            for address in self.all_addresses():
+                if not (left := write.time_left):
+                    return
+                timeout = min(left, REFRESH_TIMEOUT_S)
+                headers = {**self._own_headers(address), WRITE_HEADER: write.header(timeout)}
+                try:
+                    body = self._connections.send(
+                        address, "GET", REFRESH_PATH, None, headers,
+                        connect_timeout=timeout, read_timeout=timeout,
+                    )  # fmt: skip
+                    with closing(body):
+                        write.on_response(body.read())
+                    are_all_down = False
+                except ExchangeFailed as error:
+                    are_all_down &= isinstance(error.__cause__, ConnectionRefusedError)
+            if are_all_down:
+                return
+            time.sleep(min(write.time_left, SETTLE_PAUSE_S))
+
+    def _ask(
+        self,
+        send: Callable[[int], Response],
+        sent: dict[str, str],
+        wait: int,
+        write: Write | None,
+        allow_missing: bool,
+        retry_overloaded: bool,
+    ) -> Response:
+        """Sends a request again for as long as the responses call for that. `send` takes the
+        seconds beyond the timeout, and sends the headers `sent`."""
         deadline = self._clock.ticks() + self._max_overload_wait_ms
-        other_addresses = len(self.all_addresses()) - 1
+        other_addresses, refusals = len(self.all_addresses()) - 1, 0
         while True:
-            parameters = self._parameters(method, path, query)
-            response = self._send(
-                method, path, parameters, content, sent, idempotent, wait + work, is_start
-            )
+            response = send(wait)
+            if write is not None and response.status_code in _UNKNOWN_OUTCOME:
+                write.on_failed(may_have_arrived=True)
+            if write is not None and write.on_response(response):
+                if (refusals := refusals + 1) <= MAX_DEADLINE_REFUSALS:
+                    continue
             if response.status_code == 401 and self._refresh_token():
                 continue
             if response.headers.get(LARGE_HEADER) and sent.pop(LARGE_HEADER, None):
-                work += LARGE_WORK_S
+                wait += LARGE_WORK_S
                 continue
             if response.is_success or (allow_missing and response.status_code == 404):
                 return response
@@ -369,18 +445,15 @@ class Transport:
     def _send(
         self,
         method: str,
-        path: str,
-        query: Mapping[str, Any],
+        target: str,
         content: bytes | FileBody | None,
         headers: Mapping[str, str],
         idempotent: bool,
+        write: Write | None,
         wait: int,
-        is_start: bool,
     ) -> Response:
         """Returns the first response of any address, with any HTTP status."""
-        may_have_arrived = False
         deadline = self._clock.ticks() + round(self._timeout * 1000)
-        target = _target(path, query)
         tried: list[str] = []
 
         def has_time() -> bool:
@@ -400,11 +473,13 @@ class Transport:
             all_headers = {**self._own_headers(address), **headers}
             begun = self._clock.ticks()
             for may_repeat in (idempotent, False):
+                if write is not None:
+                    all_headers[WRITE_HEADER] = write.header(read_timeout)
                 try:
                     if is_large and is_alive is not None and not is_alive():
                         # A hanging server would accept a part of the body, and then delay the
                         # request by the whole UPLOAD_TIMEOUT_S.
-                        raise TimedOut("it has stopped responding")
+                        raise ConnectTimedOut("it has stopped responding")
                     body = self._connections.send(
                         address, method, target, content, all_headers,
                         connect_timeout=connect_timeout, read_timeout=read_timeout,
@@ -413,11 +488,12 @@ class Transport:
                     with closing(body):
                         response = body.read()
                 except ExchangeFailed as error:
+                    if write is not None:
+                        write.on_failed(may_have_arrived=not isinstance(error, NotConnected))
                     # The server may have just closed an idle connection. A new one may work.
                     if may_repeat and not isinstance(error, TimedOut | NotConnected):
                         continue
                     tried.append(describe_failure(address, error))
-                    may_have_arrived = may_have_arrived or not isinstance(error, NotConnected)
                     if not idempotent and not isinstance(error, NotConnected):
                         # The next request begins with another address: this server may hang.
                         self._order.demote(address)
@@ -430,7 +506,8 @@ class Transport:
             # time of the others.
             overtime = self._clock.ticks() - begun - round(timeout * 1000)
             deadline += min(max(overtime, 0), wait * 1000)
-        raise (outcome_unknown_error if is_start and may_have_arrived else self._unreachable)(tried)
+        is_unknown = write is not None and write.has_lost_copy
+        raise (outcome_unknown_error if is_unknown else self._unreachable)(tried)
 
     def _raise_problem(self, response: Response) -> NoReturn:
         raise_problem(response)

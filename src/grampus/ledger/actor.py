@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from grampus.ledger.commands import Command
+from grampus.ledger.writes.commands import without_once
 
 #: Code of the refusal of an `As` whose caller has other rights now.
 STALE_RIGHTS = "stale-rights"
@@ -43,5 +44,6 @@ _AS = msgspec.msgpack.Decoder(As)
 
 
 def without_actor(data: bytes) -> bytes:
-    """Returns the command within an encoded `As`, and any other command as it is."""
+    """Returns the command within an encoded `Once` and `As`, and any other command as it is."""
+    data = without_once(data)
     return (_AS.decode(data).command or data) if data[1:4] == b"\xa2as" else data

@@ -7,6 +7,7 @@ OLDEST_APPLIED = 15
 CONVERTED_VERSION = 16  # Stored definitions have no marks of their age, and some are held.
 AFTER_ALERT_VERSION = 16  # A task whose run an alert has started can send any command.
 RELEASING_VERSION = 16  # Whatever is deleted lists its blobs as released.
+ONCE_VERSION = 16  # A client's write is applied at most once, and not after its deadline.
 
 #: The apply version that brings a command, by its tag.
 NEW_COMMANDS: dict[str, int] = {}

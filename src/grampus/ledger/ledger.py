@@ -27,6 +27,7 @@ from grampus.ledger import versions
 from grampus.ledger.access.key_series import KeySeries
 from grampus.ledger.actor import As, without_actor
 from grampus.ledger.alerts.commands import AfterAlert
+from grampus.ledger.apply_versions import ONCE_VERSION
 from grampus.ledger.batch import Batch
 from grampus.ledger.calls.commands import is_few_calls
 from grampus.ledger.checksum import checksum
@@ -49,6 +50,8 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import SubmitRun, is_attempt_command, is_submit_command
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.schema_check import schema_differences
+from grampus.ledger.writes.commands import Once
+from grampus.ledger.writes.gate import WriteGate
 from grampus.storage.sqlite import Database
 
 log = logging.getLogger("grampus.ledger")
@@ -98,6 +101,8 @@ class Ledger:
         self._in_transaction = False
         self._newest = versions.newest() if newest is None else newest
         kinds: list[Any] = [*COMMAND_TYPES, *versions.command_types(self._newest)]
+        if self._newest >= ONCE_VERSION:
+            kinds.append(Once)
         self._decoder: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(reduce(or_, kinds))
         #: Set on a server of a cluster. None on a single node.
         self.auditor: Auditor | None = None
@@ -184,20 +189,13 @@ class Ledger:
         with nullcontext() if self._in_transaction else self._db.transaction():
             space = Keyspace(batch)
             tx = RunTransaction(batch, self._graphs, space, version, self._dispatcher)
-            series = KeySeries(self._db)
+            series, gate = KeySeries(self._db), WriteGate(self._db)
             for data in commands:
                 command = self._decode(index, data)
-                if (answer := series.apply(tx, command)) is not None:
-                    answers.append(answer)
-                    continue
-                kind = type(command)
-                is_known = kind in self._dispatcher.known
-                if is_known and (handle_keys := KEY_HANDLERS.get(kind)):
-                    answers.append(handle_keys(space, command))
-                elif is_known:
-                    answers.append(self._dispatcher.apply(tx, command))
-                    series.begin(command, answers[-1])
+                if type(command) is Once and version >= ONCE_VERSION:
+                    answers.append(gate.apply(command, partial(self._apply_inner, tx, series)))
                 elif isinstance(command, RaiseVersion):
+                    series.end()
                     # Events of the earlier commands of this entry are stored under the old version.
                     tx.store_events()
                     space.store()
@@ -206,11 +204,11 @@ class Ledger:
                     space = Keyspace(batch)
                     tx = RunTransaction(batch, self._graphs, space, version, self._dispatcher)
                 elif isinstance(command, TakeChecksum | ReportChecksum):
+                    series.end()
                     checksum_commands.append(command)
                     answers.append(index if isinstance(command, TakeChecksum) else "told")
                 else:
-                    raise Outdated(_OUTDATED.format(index=index, why=f"{kind.__name__} is not of"
-                                   f" apply version {version}"))  # fmt: skip
+                    answers.append(self._dispatch(tx, series, command))
             series.end()
             tx.store_events()
             space.store()
@@ -229,6 +227,23 @@ class Ledger:
         for command in checksum_commands:
             self._audit(index, command)
         return answers, batch.events
+
+    def _apply_inner(self, tx: RunTransaction, series: KeySeries, data: bytes) -> object:
+        return self._dispatch(tx, series, self._decode(tx.index, data))
+
+    def _dispatch(self, tx: RunTransaction, series: KeySeries, command: Any) -> object:
+        """Gives a command to its handler, and returns the answer."""
+        if (answer := series.apply(tx, command)) is not None:
+            return answer
+        kind = type(command)
+        if kind not in self._dispatcher.known:
+            why = f"{kind.__name__} is not of apply version {tx.version}"
+            raise Outdated(_OUTDATED.format(index=tx.index, why=why))
+        if handle_keys := KEY_HANDLERS.get(kind):
+            return handle_keys(tx.space, command)
+        answer = self._dispatcher.apply(tx, command)
+        series.begin(command, answer)
+        return answer
 
     @contextmanager
     def one_transaction(self) -> Iterator[None]:
@@ -282,7 +297,7 @@ class Ledger:
             return
         for data in commands:
             command = self._decoder.decode(data)
-            if isinstance(command, As | AfterAlert) and command.command:
+            if isinstance(command, As | AfterAlert | Once) and command.command:
                 self.check_apply_version([command.command])
             if max(needed_version(command), getattr(command, "needs", 0)) > version:
                 raise VersionMismatch(
@@ -396,7 +411,7 @@ class Ledger:
                 budget -= SMALL_CHANGES_PER_COMMAND * (1 + tasks)
             elif is_attempt_command(data) or is_few_calls(data):
                 budget -= SMALL_CHANGES_PER_COMMAND
-            elif is_small_key_command(data) or is_process_record(data):
+            elif not data or is_small_key_command(data) or is_process_record(data):
                 budget -= 1
             else:
                 return False

@@ -41,6 +41,7 @@ from grampus.ledger.bucket.queries import read_problems
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.results import decode_answers, encode_answers
+from grampus.ledger.writes.commands import stamp_writes
 from grampus.processes.leader_services import LeaderServices
 from grampus.processes.ledger_connections import LedgerConnections
 from grampus.processes.node_token import (
@@ -177,6 +178,8 @@ class ClusterNode:
             replica, connections.key_readers, clock, identity.history, os.urandom
         )
         replica.check_commands = ledger.check_apply_version
+        replica.stamp_commands = partial(stamp_writes, clock.now)
+        clock.leader = lambda: replica.leader_id
         self._controller = MembershipController(
             replica, peers, identity.me, identity.cluster, identity.history,
             apply_version=lambda: ledger.apply_version, newest=versions.newest(),

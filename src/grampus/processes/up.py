@@ -43,6 +43,7 @@ from grampus.ledger.ledger import Ledger
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import EndWorkerSession
 from grampus.ledger.runs.queries.workers.worker_sessions import live_sessions, newest_worker_name
+from grampus.ledger.writes.commands import stamp_writes
 from grampus.processes.exit_reason import exit_error
 from grampus.processes.exit_timer import ExitTimer
 from grampus.processes.leader_services import LeaderServices
@@ -224,6 +225,7 @@ class StandaloneNode:
             free_disk=lambda: free_and_reserve(config.data)[0],
         )  # fmt: skip
         replica.check_commands = ledger.check_apply_version
+        replica.stamp_commands = partial(stamp_writes, self._services.clock.now)
 
     @classmethod
     async def open(cls, config: Config, stack: contextlib.AsyncExitStack) -> StandaloneNode:

@@ -70,6 +70,10 @@ class TrustedClock:
     def now(self) -> int:
         return self._clock.now()
 
+    def leader_now(self) -> int:
+        clock = self._clock
+        return clock.leader_now() if isinstance(clock, ClusterClock) else clock.now()
+
     def ticks(self) -> int:
         return self._clock.ticks()
 

@@ -322,7 +322,8 @@ class Session(Closable):
 
     def _send_keep_alive(self, server: int, transport: Transport, sent: int) -> None:
         try:
-            transport.request("POST", f"{SESSIONS}/{self.id}/keep-alive", retry_overloaded=False)
+            path = f"{SESSIONS}/{self.id}/keep-alive"
+            transport.request("POST", path, retry_overloaded=False, is_write=False)
         except GrampusError as error:
             self._on_keep_alive_failed(server, error)
             return

@@ -533,6 +533,26 @@ CREATE TABLE called_run (
     passed TEXT NOT NULL               -- The names of the passed arguments, separated by spaces.
 ) STRICT, WITHOUT ROWID;
 
+-- The writes of clients of which a copy may still arrive.
+-- Owner: ledger/writes/
+CREATE TABLE client_write (
+    until INTEGER NOT NULL,            -- No copy has a later deadline. The row is deleted soon after.
+    id BLOB NOT NULL,                  -- Random, from the client.
+    copy INTEGER NOT NULL,             -- The number of the only copy that may still change something.
+    receipt INTEGER NOT NULL,          -- Random, from the server that has received that copy.
+    PRIMARY KEY (until, id)
+) WITHOUT ROWID;
+
+-- The commands that those writes have applied, except the ones for keys.
+-- Owner: ledger/writes/
+CREATE TABLE client_write_step (
+    until INTEGER NOT NULL,            -- As in `client_write`.
+    id BLOB NOT NULL,                  -- As in `client_write`.
+    step BLOB NOT NULL,                -- A hash of the command, and its number among equal ones.
+    answer BLOB NOT NULL,              -- What a later copy gets instead of applying it again.
+    PRIMARY KEY (until, id, step)
+);
+
 -- Stored answers to the requests of live sessions, so that these can be repeated.
 -- Owner: ledger/keys/
 CREATE TABLE cluster_result (

@@ -125,7 +125,7 @@ def test_a_confirmation_counts_from_its_request_and_clears_a_refusal(session_at)
         for refusal, left in [("expired", 8.49), ("expired", 8.49), ("", 9.49)]:
             session._send_keep_alive(0, server, sent=1_000)
             assert (session.refusal, session.left) == (refusal, left)
-    assert server.request.call_args.kwargs == {"retry_overloaded": False}
+    assert server.request.call_args.kwargs == {"retry_overloaded": False, "is_write": False}
 
 
 def test_the_threads_sleep_until_a_failure_and_end_with_the_session(session_at):

@@ -75,6 +75,13 @@ class PlainConnection(H11Protocol):
         #: A request must not inherit the caller of another one.
         self._context = contextvars.copy_context()
         self._dated: tuple[object, bytes] = (None, b"")
+        #: The `Once.receipt` under which the short path has proposed the present request, or 0.
+        self.receipt = 0
+
+    def take_receipt(self) -> int:
+        """Returns `receipt` to the path that takes over, which must not seem to be a second one."""
+        receipt, self.receipt = self.receipt, 0
+        return receipt
 
     @property
     def is_busy(self) -> bool:
@@ -160,6 +167,7 @@ class PlainConnection(H11Protocol):
 
     def finish(self, response: bytes) -> None:
         """Writes a response, or its last piece, and goes to the next request."""
+        self.receipt = 0
         rest = self._received[self._request_size :]
         self._received, self._request_size = b"", 0
         if self.transport.is_closing():

@@ -17,6 +17,7 @@ from msgspec import Struct
 from grampus.ledger.keys.limits import VALUE_LIMIT
 
 SEEN, IF_MATCH, IF_NONE_MATCH = b"grampus-seen", b"if-match", b"if-none-match"
+WRITE = b"grampus-write"
 _MAX_HEAD_BYTES = 4096
 _REQUEST_LINE = re.compile(
     rb"(GET|PUT|POST|DELETE) (/api/v1/(?:kv[/?:]|locks/)[!-~]{0,2000}) HTTP/1\.1\r\n"
@@ -24,7 +25,7 @@ _REQUEST_LINE = re.compile(
 _HEADER = re.compile(rb"([A-Za-z0-9-]+): ([!-~](?:[ -~]*[!-~])?)")
 _NOT_PLAIN = frozenset({b"transfer-encoding", b"expect", b"upgrade", b"content-range"})
 #: The headers that say nothing about the sender, and change from one request to the next.
-_CHANGING = (b"content-length", SEEN, IF_MATCH, IF_NONE_MATCH)
+_CHANGING = (b"content-length", SEEN, IF_MATCH, IF_NONE_MATCH, WRITE)
 
 
 class Headers(Struct, frozen=True):

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Sequence
+from collections.abc import Awaitable, Iterable, Sequence
 
 from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
@@ -17,6 +17,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from grampus.api.backend import Backend
 from grampus.api.directory import Directory
 from grampus.api.identity.authentication import CHANGES, Authenticator
+from grampus.api.identity.client_writes import WRITE, ClientWrite
 from grampus.api.identity.targets import target_of
 from grampus.api.options.misplaced_options import SPARE_BODY
 from grampus.api.problems import address, kind_of, problem
@@ -168,14 +169,25 @@ class _Request:
     ) -> list[object]:
         """See `ledger.access.acting`."""
         self._has_acted = self._has_acted or not self._is_read
-        if self.has_ended or (commands is None and not signs_keys(self.caller)):
+        if self.has_ended:
             return await propose(encoded)
+        write: ClientWrite | None = self._scope.get(WRITE)
+        # Clients repeat only those changes of keys that recognize their own effect.
+        steps = [*map(write.step_of, commands)] if write and commands else [b""] * len(encoded)
+
+        def propose_once(some: Sequence[bytes], numbers: Iterable[int]) -> Awaitable[list[object]]:
+            if write is None:
+                return propose(some)
+            return write.propose(propose, some, [steps[n] for n in numbers])
+
+        if commands is None and not signs_keys(self.caller):
+            return await propose_once(encoded, range(len(encoded)))
         answers: list[object] = [None] * len(encoded)
         todo = list(range(len(encoded)))
         tried = await self._run_of_trial()
         for _ in range(MAX_ROUNDS):
             wrapped = [self._wrap(encoded[n], commands and commands[n], tried) for n in todo]
-            for n, answer in zip(todo, await propose(wrapped), strict=True):
+            for n, answer in zip(todo, await propose_once(wrapped, todo), strict=True):
                 answers[n] = answer
             stale = [n for n in todo if is_stale(answers[n])]
             if not stale:

@@ -12,7 +12,7 @@ from fastapi import Response
 from grampus.api.dependencies import AppState
 from grampus.api.http.plain_connection import PlainConnection
 from grampus.api.http.plain_requests import Head
-from grampus.api.identity.on_behalf import as_caller, is_stale, signs_keys
+from grampus.api.identity.on_behalf import as_caller, signs_keys
 from grampus.api.requests.bodies import parse_body
 from grampus.api.responses import respond
 from grampus.api.rights.rights import Rights
@@ -20,7 +20,7 @@ from grampus.api.routes.keys import kv, kv_sessions, kv_txn
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT
 from grampus.api.schemas.keys.keys import TxnRequest
 from grampus.api.short_path.sender import Sender
-from grampus.api.short_path.shared import Unusual, read_seen
+from grampus.api.short_path.shared import Unusual, as_write, is_turned_away, read_seen
 from grampus.cluster.client_side.messages import View
 from grampus.ledger.access.acting import ACTING, Propose
 
@@ -39,6 +39,8 @@ _COUNT = re.compile(r"[1-9][0-9]{0,5}")
 class Coordination:
     """One request. It is the `Acting` of its own task."""
 
+    _head: Head
+
     def __init__(self, state: AppState, sender: Sender, connection: PlainConnection) -> None:
         self._state = state
         self._sender = sender
@@ -51,6 +53,7 @@ class Coordination:
         """Raises what the route raises, and Unusual if repeating the request does no harm."""
         if head.method == b"GET":
             return await self._list_keys(head)
+        self._head = head
         ACTING.set(self)
         if (head.method, head.target) == (b"POST", _TXN):
             return await self._change_keys(head, body)
@@ -103,7 +106,8 @@ class Coordination:
         if signs_keys(self.caller):
             now = self._state.backend.clock.now()
             encoded = [as_caller(self.caller, now, self._operation, "keys", x) for x in encoded]
+        encoded = [as_write(self._head, self._state, self._connection, x) for x in encoded]
         answers = await propose(encoded)
-        if any(map(is_stale, answers)):
+        if any(map(is_turned_away, answers)):
             raise Unusual  # The ledger has done nothing.
         return answers

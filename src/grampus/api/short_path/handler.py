@@ -21,7 +21,7 @@ from grampus.api.http.plain_requests import (
 )
 from grampus.api.http.request_guard import COMMON_HEADERS
 from grampus.api.http.server_list import CONNECTION
-from grampus.api.identity.on_behalf import as_caller, is_stale, signs_keys
+from grampus.api.identity.on_behalf import as_caller, signs_keys
 from grampus.api.problems import HttpProblem, error_response
 from grampus.api.requests.conditional_requests import condition_failed
 from grampus.api.rights.keys import (
@@ -36,7 +36,7 @@ from grampus.api.routes.runs.streams import SSE
 from grampus.api.schemas.keys.keys import encode_key
 from grampus.api.short_path.coordination import Coordination
 from grampus.api.short_path.sender import Sender
-from grampus.api.short_path.shared import ShortPath, Unusual, read_seen
+from grampus.api.short_path.shared import ShortPath, Unusual, as_write, is_turned_away, read_seen
 from grampus.api.short_path.watch_stream import WatchStream, read_watch
 from grampus.cluster.client_side.messages import Seen, View
 from grampus.cluster.server_side.write_batcher import error_of
@@ -188,6 +188,7 @@ class Handler:
         if signs_keys(caller):
             now = self._path.state.backend.clock.now()
             command = as_caller(caller, now, "putKey", "keys", command)
+        command = as_write(self._head, self._path.state, self._connection, command)
         writes.add(command, self._on_written)
 
     def _on_written(self, answer: object) -> None:
@@ -196,7 +197,7 @@ class Handler:
         elif isinstance(answer, Written | TxnDone):
             revision = answer.revision
             self._respond_ok(revision, revision, _JSON, b'{"revision":%d}' % revision)
-        elif is_stale(answer):
+        elif is_turned_away(answer):
             self._hand_over()  # Nothing was written.
         else:
             error = error_of(answer) if isinstance(answer, Refusal) else answer

@@ -7,15 +7,18 @@ from collections.abc import Callable
 
 from grampus.api.dependencies import AppState
 from grampus.api.http.plain_connection import PlainConnection, start_task
-from grampus.api.http.plain_requests import SEEN, Head, encode_chunk
+from grampus.api.http.plain_requests import SEEN, WRITE, Head, encode_chunk
 from grampus.api.http.request_guard import RequestGuard
 from grampus.api.identity.authentication import Authenticator
+from grampus.api.identity.client_writes import read_write
+from grampus.api.identity.on_behalf import is_stale
 from grampus.api.rights.rights import Rights
 from grampus.api.routes.keys import kv
 from grampus.api.routes.keys.watch_events import encode_page
 from grampus.cluster.client_side.messages import Seen
 from grampus.cluster.server_side.batch_pacer import BatchPacer
 from grampus.ledger.keys.queries import HistoryPage
+from grampus.ledger.writes.commands import LATE, SUPERSEDED
 
 #: How many reads are answered before other work of the event loop gets a turn.
 READS_PER_TURN = 32
@@ -37,6 +40,23 @@ def read_seen(head: Head, state: AppState) -> Seen | None:
     if len(given) > kv.MAX_SEEN_LENGTH or seen.history != state.backend.keys.history:
         raise Unusual
     return seen
+
+
+def as_write(head: Head, state: AppState, connection: PlainConnection, command: bytes) -> bytes:
+    """Wraps a command as `client_writes` would. Raises Unusual for a late or repeated request."""
+    if (header := head.headers.by_name.get(WRITE)) is None:
+        return command
+    now = state.backend.clock.leader_now()
+    write = read_write(state.backend, header.decode(), now, connection.receipt)
+    if write is None or write.copy > 1:
+        raise Unusual
+    connection.receipt = write.receipt
+    return write.wrap(command, now)
+
+
+def is_turned_away(answer: object) -> bool:
+    """Returns True if the ledger has not looked at the command itself."""
+    return is_stale(answer) or answer in (LATE, SUPERSEDED)
 
 
 class ShortPath:

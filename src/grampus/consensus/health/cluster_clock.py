@@ -33,6 +33,8 @@ class ClusterClock:
         self.machine = machine
         #: Set by the owner. Returns `Vitals.vouches`.
         self.vouches: Callable[[], bool] = lambda: False
+        #: Set by the owner. Returns the ID of the leader, or 0.
+        self.leader: Callable[[], int] = lambda: 0
         #: The servers that vouched for their clocks at the last reading.
         self._vouching: set[int] = set()
         self._peers: Collection[int] = ()
@@ -49,6 +51,15 @@ class ClusterClock:
             self._judge()
         corrected = self._corrected
         return wall if corrected is None else uptime + corrected
+
+    def leader_now(self) -> int:
+        """Returns the earliest time that the leader's clock can show. It decides whether a write is
+        late, and may be seconds away from this one without being outvoted."""
+        leader = self.leader()
+        reading, uptime = self._readings.get(leader), self.ticks()
+        if reading is None or leader in self._verdict.outvoted or uptime - reading.at >= FRESH_MS:
+            return self.now()
+        return uptime + reading.aged(uptime).low
 
     def ticks(self) -> int:
         return self.machine.ticks()

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from grampus.consensus.interfaces import Stopped
 from grampus.consensus.members import cause_of_refusal
@@ -52,6 +52,8 @@ class ProposalForwarder:
         self._loop = asyncio.get_running_loop()
         #: Requests to the leader that are not answered yet.
         self.pending_requests = 0
+        #: See `RaftReplica.stamp_commands`.
+        self.stamp: Callable[[Sequence[bytes]], Sequence[bytes]] = lambda same: same
 
     # --- proposals
 
@@ -78,7 +80,7 @@ class ProposalForwarder:
 
     async def _propose_here(self, commands: Sequence[bytes], deadline: float) -> list[object]:
         self._state.check_running()
-        proposal = self._proposals.admit(commands, deadline)
+        proposal = self._proposals.admit(self.stamp(commands), deadline)
         self._ready_loop.wake()
         return await proposal.future
 

@@ -105,6 +105,9 @@ class RaftReplica:
         )
         #: Set by the owner. Raises Refused for commands that not every member could apply yet.
         self.check_commands: Callable[[Sequence[bytes]], None] = lambda commands: None
+        #: Set by the owner. Returns the commands as they enter the log, while this server leads.
+        self.stamp_commands: Callable[[Sequence[bytes]], Sequence[bytes]] = lambda same: same
+        self._forwarder.stamp = lambda commands: self.stamp_commands(commands)
         #: Set by the owner. Returns True while a client of this server watches for changes.
         self.has_watchers: Callable[[], bool] = lambda: False
         #: Loop time until which a client that had a watch is expected to request the next changes.

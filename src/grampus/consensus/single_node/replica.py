@@ -38,6 +38,8 @@ class SingleNodeReplica:
         self._listeners: list[Listener] = []
         #: Set by the owner. Raises Refused for commands that not every member could apply yet.
         self.check_commands: Callable[[Sequence[bytes]], None] = lambda commands: None
+        #: Set by the owner. Returns the commands as they enter the log, while this server leads.
+        self.stamp_commands: Callable[[Sequence[bytes]], Sequence[bytes]] = lambda same: same
         self._term = 0
         self._applied = 0
         self._in_flight = 0
@@ -78,6 +80,7 @@ class SingleNodeReplica:
         than `in_flight_commands` of them."""
         self._check_open()
         self.check_commands(commands)
+        commands = self.stamp_commands(commands)
         limits = self._limits
         count, size = len(commands), sum(map(len, commands))
         if not count:

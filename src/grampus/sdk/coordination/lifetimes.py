@@ -40,7 +40,7 @@ def put_with_ttl(transport: Transport, key: str, ttl: float, write: Callable[[in
 
 def _restart_time(transport: Transport, key: str, session: int) -> None:
     try:
-        transport.request("POST", f"{SESSIONS}/{session}/keep-alive")
+        transport.request("POST", f"{SESSIONS}/{session}/keep-alive", is_write=False)
     except SessionUnknown:
         raise
     except GrampusError as error:

@@ -6,6 +6,7 @@ import io
 import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import partial
 from typing import IO, Any, TypeVar, cast
 
 import msgspec
@@ -102,9 +103,8 @@ class Parts:
         """Only servers that know partitions take this."""
         path, body = f"{API}{self._path}/parts", msgspec.msgpack.encode(contents)
         query = {"for_bucket": "true"} if for_bucket else None
-        self.patiently(
-            lambda: self._transport.request("POST", path, query=query, content=body, work=WORK_S)
-        )
+        post = partial(self._transport.request, "POST", path, query=query, is_write=False)
+        self.patiently(lambda: post(content=body, work=WORK_S))
 
     def missing(self, hashes: Iterable[str]) -> list[str]:
         api, path = Documents(self._transport), f"{self._path}/missing-parts"

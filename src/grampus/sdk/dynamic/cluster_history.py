@@ -121,9 +121,8 @@ class ClusterHistory:
         hash = content_hash(data)
         if hash not in self._stored:
             path = f"/api/v1/calls/arguments/{hash}"
-            self._send_or_exit(
-                partial(self._transport.request, "PUT", path, content=data, headers=_BINARY)
-            )
+            put = partial(self._transport.request, "PUT", path, is_write=False)
+            self._send_or_exit(partial(put, content=data, headers=_BINARY))
             self._stored.add(hash)
             if self._stored_bytes <= _MANY_BYTES < self._stored_bytes + len(data):
                 warn(

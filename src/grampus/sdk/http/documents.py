@@ -54,21 +54,19 @@ class Documents:
         query: Mapping[str, Any] | None = None,
         headers: Mapping[str, str] | None = None,
         idempotent: bool = True,
-        is_start: bool = False,
         work: int = 0,
     ) -> T:
         """Sends `body` as JSON, and returns the response as a value of type `answer`.
 
-        `idempotent`, `is_start`, `work`: see `Transport.request`."""
+        `idempotent`, `work`: see `Transport.request`."""
         return self._ask(
             "POST", path, answer, query=query, body=body, headers=headers, idempotent=idempotent,
-            is_start=is_start, work=work,
+            work=work,
         )  # fmt: skip
 
-    def put(self, path: str, answer: type[T], body: object) -> T:
-        """Like `post`, for a document that is replaced. The request is repeated if it is unknown
-        whether a server has got it."""
-        return self._ask("PUT", path, answer, body=body)
+    def put(self, path: str, answer: type[T], body: object, *, idempotent: bool = True) -> T:
+        """Like `post`, for a document that is replaced."""
+        return self._ask("PUT", path, answer, body=body, idempotent=idempotent)
 
     def delete(
         self, path: str, answer: type[T], query: Mapping[str, Any], *, idempotent: bool = True

@@ -37,7 +37,7 @@ class HookOperations(Operations):
             `secret`.
         """
         body = {"scheme": scheme, "secret": secret}
-        return self._api.put(f"/hooks/{segment(name)}", SavedHook, body=body)
+        return self._api.put(f"/hooks/{segment(name)}", SavedHook, body=body, idempotent=False)
 
     def delete_hook(self, name: str) -> None:
         """Deletes a webhook. Events that it already received still start runs. Raises NotFound."""
@@ -58,7 +58,7 @@ class HookOperations(Operations):
         headers = {"Idempotency-Key": idempotency_key(key or os.urandom(16).hex())}
         path = _path(topic if to is None else f"{topic}/{to}")
         body = {} if data is None else data
-        return self._api.post(path, SentEvent, body=body, headers=headers, is_start=True)
+        return self._api.post(path, SentEvent, body=body, headers=headers)
 
     def listeners(self, topic: str, *, to: str | None = None) -> ListenerList:
         """Returns who is listening, at any server, for events with this `topic` and `to`."""

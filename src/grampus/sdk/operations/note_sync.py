@@ -105,7 +105,7 @@ class NoteSync:
         room."""
         self._transport.request(
             "POST", f"{API}{SYNC}/files", content=msgspec.msgpack.encode(list(contents)),
-            headers={"Content-Type": "application/msgpack"}, work=_BATCH_TIME_S,
+            headers={"Content-Type": "application/msgpack"}, work=_BATCH_TIME_S, is_write=False,
         )  # fmt: skip
         return [_hash(data) for data in contents]
 

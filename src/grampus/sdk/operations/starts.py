@@ -256,9 +256,7 @@ class StartOperations(WorkflowOperations, RunOperations):
         body = {name: value for name, value in body.items() if value is not None}
         headers = {} if key is None else {"Idempotency-Key": idempotency_key(key)}
         try:
-            started = self._api.post(
-                path, Started, body=body, headers=headers, is_start=True, work=work
-            )
+            started = self._api.post(path, Started, body=body, headers=headers, work=work)
         except OutcomeUnknown as error:
             # On a cluster with users, the server derives another ID from a key.
             again = "" if key is None else ", or repeat it with the same key, which is safe"
@@ -289,7 +287,7 @@ class StartOperations(WorkflowOperations, RunOperations):
         results: list[Submitted] = []
         for start in range(0, len(items), BATCH_SIZE):
             body = {"items": items[start : start + BATCH_SIZE]}
-            results += self._api.post("/runs:batch", _Batch, body=body, is_start=True).items
+            results += self._api.post("/runs:batch", _Batch, body=body).items
         if started := [each.id for each in results if each.problem is None]:
             self._started.record(self._transport.cluster, started[-1])
         return results

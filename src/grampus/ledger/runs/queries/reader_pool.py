@@ -39,6 +39,7 @@ class RunReaders:
         self._local = threading.local()
         self._opened: list[Database] = []
         self._outcomes = OutcomeCache()
+        self._version = 0
         self.work = WorkProcesses(path)
 
     def _queries(self) -> RunQueries:
@@ -72,6 +73,12 @@ class RunReaders:
     ) -> T:
         """Like `query`, for a few rows by their keys, which take less time than waking a thread."""
         return query(self._queries(), *args, **kwargs)
+
+    def has_version(self, version: int) -> bool:
+        """See `RunQueries.has_version`. It reads on the event loop, until that is true."""
+        if self._version < version and self._queries().has_version(version):
+            self._version = version
+        return self._version >= version
 
     async def query_with_retries(
         self, query: Callable[Concatenate[RunQueries, P], T], *args: P.args, **kwargs: P.kwargs
