@@ -105,6 +105,7 @@ from grampus.server.upkeep.all_servers import AllServers
 from grampus.server.upkeep.service import Upkeep
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.generation import Generation
+from grampus.system import garbage_collector
 from grampus.system.side_work import keep_running
 
 if TYPE_CHECKING:
@@ -410,6 +411,7 @@ class ClusterNode:
             # The replica has to end before the ledger and the log are closed.
             await _stop_replica(replica)
             raise
+        garbage_collector.end_start(is_server=True)
         self._passages.to_api = api.adopt
         ca = None if encryption is None else encryption.ca
         publish = partial(discovery.publish, config.state, api.url, pid=os.getpid(), ca=ca)

@@ -109,6 +109,7 @@ async def _run_member(
         guard.keys.remember(folder.identity, identity.me)
 
         async def serve() -> None:
+            garbage_collector.collect_before_serving()
             async with asyncio.TaskGroup() as group, contextlib.AsyncExitStack() as opened:
                 server = await ClusterNode.open(
                     config, identity, encryption, rollback_detector, group, opened, guard.ledger,

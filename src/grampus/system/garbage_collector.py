@@ -28,10 +28,19 @@ def begin_restart() -> None:
     gc.unfreeze()
 
 
+def collect_before_serving() -> None:
+    """Frees the parts of a server's last start. That can take a second, so call it while no port is
+    open."""
+    gc.collect()
+    gc.freeze()
+
+
 def end_start(*, is_server: bool = False) -> None:
     """Restores the usual thresholds. The objects that exist now live as long as the process, so the
-    collector skips them from here on."""
-    gc.collect()
+    collector skips them from here on. A server is answering requests by now, so it keeps the little
+    garbage of its start rather than stand still."""
+    if not is_server:
+        gc.collect()
     gc.freeze()
     gc.set_threshold(*_USUAL_THRESHOLDS)
     if is_server and not any(isinstance(each, ShortCollections) for each in gc.callbacks):

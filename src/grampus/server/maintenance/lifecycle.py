@@ -26,7 +26,6 @@ from grampus.server.bootstrap.identity import ServerIdentity
 from grampus.server.bootstrap.joining import request_admission
 from grampus.server.maintenance.blob_repair import BlobRepair
 from grampus.server.maintenance.tls import ServerTls
-from grampus.system import garbage_collector
 
 #: Time limit for the transfer of leadership before a stop, and how long a removed server continues
 #: so that it can answer earlier requests, in seconds.
@@ -76,7 +75,6 @@ class ServerLifecycle:
                 await asyncio.sleep(patience)
                 patience = min(2 * patience, 30.0)
         self._has_caught_up = True
-        garbage_collector.end_start(is_server=True)
         ready(url)
 
     def _advice_on_moving(self) -> str:
