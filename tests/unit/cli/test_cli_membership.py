@@ -7,7 +7,7 @@ import pytest
 
 from grampus.cli.cluster import membership
 from grampus.domain.health.files import NOT_YET, TO_ACCEPT_LOSS
-from grampus.errors import NotLeader, Refused
+from grampus.errors import NoQuorum, NotFound, NotLeader, OutcomeUnknown, Refused
 
 WAIT = Refused(f"{NOT_YET}: d still lacks 2 stored files. Keep a running, and try again")
 LOSS = Refused(f"a may have the only copy of 1 stored file (model m). {TO_ACCEPT_LOSS}")
@@ -33,6 +33,19 @@ def test_it_goes_on_waiting_when_another_server_leads(monkeypatch):
     assert give_up(WAIT, deposed, WAIT) == [False] * 4
     with pytest.raises(NotLeader):
         give_up(deposed, deadline=0)
+
+
+def test_it_asks_the_next_leader_when_one_dies(monkeypatch):
+    monkeypatch.setattr(membership, "PAUSE_S", 0)
+    died, election, gone = OutcomeUnknown("no answer"), NoQuorum("no leader"), NotFound("no a")
+    assert len(give_up(WAIT, election, died, election, WAIT)) == 6
+    assert len(give_up(died, election, gone)) == 3
+    for error in (election, gone):
+        with pytest.raises(type(error)):
+            give_up(error)
+    monkeypatch.setattr(membership, "NO_LEADER_S", 0)
+    with pytest.raises(NoQuorum):
+        give_up(WAIT, election)
 
 
 def test_only_a_person_who_was_told_accepts_a_loss(monkeypatch, capsys):

@@ -11,7 +11,7 @@ from grampus.cli.commands.safe_stop import Progress, read_deadline
 from grampus.cli.options import Connect, Yes, confirm
 from grampus.cli.output import escape, note
 from grampus.domain.health.files import KEEP_FOLDER, NOT_YET, TO_ACCEPT_LOSS
-from grampus.errors import NotLeader, Refused
+from grampus.errors import NotFound, NotLeader, OutcomeUnknown, Refused, ServerUnreachable
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import ClusterInfo
@@ -27,6 +27,8 @@ AcceptLoss = Annotated[
 SILENCE_CHECKS, SILENCE_INTERVAL_S = 12, 0.5
 #: Seconds before a request is repeated for a new leader.
 PAUSE_S = 1.0
+#: For how many seconds a removal that has begun waits for the next leader.
+NO_LEADER_S = 60.0
 
 
 def remove(
@@ -89,16 +91,30 @@ def _give_up(
 ) -> ClusterInfo:
     """Removes or replaces a server. It waits for copies, and asks before it loses a file."""
     progress = Progress()
+    answered_at: float | None = None
+    may_be_done = False
     while True:
         try:
             return client.change_member(name, action, accept_loss=accept_loss)
+        except ServerUnreachable as error:
+            now = time.monotonic()
+            if isinstance(error, OutcomeUnknown):
+                may_be_done, answered_at = True, answered_at or now
+            if answered_at is None or now >= min(deadline, answered_at + NO_LEADER_S):
+                raise
+            progress.show("waiting, because the leader doesn't respond")
+            time.sleep(PAUSE_S)
+        except NotFound:
+            if not (may_be_done and action == "remove"):
+                raise
+            return client.cluster()
         except NotLeader:
             if time.monotonic() >= deadline:
                 raise
             progress.show("waiting, because the leader is changing")
             time.sleep(PAUSE_S)
         except Refused as error:
-            reason = str(error)
+            reason, answered_at = str(error), time.monotonic()
             if reason.startswith(NOT_YET) and time.monotonic() < deadline:
                 # The leader has waited for some seconds before it refused.
                 progress.show(f"waiting, because {reason.partition(': ')[2].partition('. ')[0]}")

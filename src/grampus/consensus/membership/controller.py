@@ -182,7 +182,7 @@ class MembershipController:
         except (ServerUnreachable, Refused) as error:
             if request.action == "status":
                 return self._make_answer()
-            if isinstance(error, ServerUnreachable):
+            if isinstance(error, ServerUnreachable) and _MAYBE not in str(error):
                 raise OutcomeUnknown(f"{error}; {_MAYBE}") from error
             raise
         if not isinstance(response, ClusterResponse):
