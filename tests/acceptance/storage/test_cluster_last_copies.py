@@ -48,7 +48,9 @@ def test_the_last_copy_is_given_up_only_on_request_and_can_be_brought_back(tmp_p
             assert "--accept-loss" in refused.stderr
         ground.launch("b").ready()
         with ground.client(servers="ab") as client:
-            until(lambda: "few_copies" in [each.kind for each in client.health()])
+            until(
+                lambda: ("few_copies", "error") in [(x.kind, x.severity) for x in client.health()]
+            )
             assert not any(each.complete for each in client.cluster().members)
             assert client.check_files().lost.count == 0
         assert get(ground, "b", "/readyz?for=voting")[0] == 503

@@ -44,6 +44,10 @@ class ClusterView(Struct, frozen=True):
     #: See `ClusterStatus`.
     scarce_files: int | None = None
     lost_files: int | None = None
+    #: See `FileReport.unreachable`.
+    unreachable_files: int = 0
+    #: The learners that have yet to confirm an entry, because they install their first snapshot.
+    newcomers: frozenset[str] = frozenset()
 
     def health_of(self, name: str) -> MemberHealth:
         return self.health.get(name, MemberHealth())
@@ -61,7 +65,9 @@ def server_conditions(view: ClusterView) -> list[Condition]:
     if view.clock_dispute:
         found.append(_clock_dispute(view))
     lacking = [row.name for row in view.rows if row.lacks]
-    found += judge_files(view.lost_files or 0, view.scarce_files or 0, lacking)
+    found += judge_files(
+        view.lost_files or 0, view.scarce_files or 0, lacking, view.unreachable_files
+    )
     return found
 
 
@@ -73,7 +79,9 @@ def lasting_conditions(
         name = condition.subject
         health = view.health_of(name)
         if health.stop is None:
-            may_return = silent_ms.get(name, DOWN_AFTER_MS) < DOWN_AFTER_MS
+            # A newcomer opens all its parts again after the snapshot.
+            patience = RESTART_MS if name in view.newcomers else DOWN_AFTER_MS
+            may_return = silent_ms.get(name, patience) < patience
         else:
             may_return = health.stop.kind == PLANNED and health.stopped_ms < RESTART_MS
         is_early = condition.kind == "server_down" and may_return
@@ -152,7 +160,7 @@ def _member_conditions(view: ClusterView, row: MemberStatus) -> Iterator[Conditi
             "it is fetching another server's. Keep the others running. Unless you have just"
             " upgraded with --migrate, check its disk and log",
         )
-    elif health.lags and not row.disk:
+    elif health.lags and not row.disk and (row.complaint or name not in view.newcomers):
         why = f": {row.complaint}" if row.complaint else ""
         yield Condition(
             "server_lagging",

@@ -493,6 +493,12 @@ class MembershipController:
             clock_dispute=peers.vitals.clock.verdict.dispute,
             scarce_files=scarce if own.voters else None,
             lost_files=own.lost if own.voters else None,
+            unreachable_files=own.unreachable,
+            newcomers=frozenset(
+                m.name
+                for m in present
+                if m.id in members.learners and m.id in progress and not progress[m.id][0]
+            ),
         )
 
     def status(self) -> ClusterStatus:

@@ -34,6 +34,8 @@ class FileReport(Struct, frozen=True, array_like=True):
     scarce: int = 0
     #: Files that every server has said it lacks.
     lost: int = 0
+    #: Those of `scarce` that only a server which doesn't respond may have.
+    unreachable: int = 0
 
 
 class MissingFiles(Struct, frozen=True):
@@ -58,7 +60,9 @@ def count_files(count: int) -> str:
     return "1 stored file" if count == 1 else f"{count:,} stored files"
 
 
-def judge_files(lost: int, scarce: int, incomplete: Sequence[str]) -> Iterator[Condition]:
+def judge_files(
+    lost: int, scarce: int, incomplete: Sequence[str], unreachable: int = 0
+) -> Iterator[Condition]:
     """`incomplete` has the names of the servers that lack files."""
     if lost:
         yield Condition(
@@ -67,7 +71,15 @@ def judge_files(lost: int, scarce: int, incomplete: Sequence[str]) -> Iterator[C
             f"no server has a copy of {count_files(lost)}",
             f"to see what is affected, run grampus cluster check. {TO_BRING_BACK}",
         )
-    if scarce:
+    if unreachable:
+        yield Condition(
+            FEW_COPIES,
+            "",
+            f"no server that responds has a copy of {count_files(unreachable)}",
+            "start the servers that are down, and keep their data folders. To see what is"
+            " affected, run grampus cluster check",
+        )
+    elif scarce:
         yield Condition(
             FEW_COPIES,
             "",

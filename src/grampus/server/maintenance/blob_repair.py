@@ -68,7 +68,8 @@ class BlobRepair:
     def report(self) -> FileReport:
         counts, majority = self._found.counts, len(self._replica.members.conf[0]) // 2 + 1
         scarce = sum(count for holders, count in counts.items() if len(holders) < majority)
-        return FileReport(self._voters, counts.total(), scarce, self._found.lost_count)
+        lost, unreachable = self._found.lost_count, counts[frozenset()]
+        return FileReport(self._voters, counts.total(), scarce, lost, unreachable)
 
     def problem(self) -> str:
         """Returns why this server isn't ready to stand in for another one, or ""."""
