@@ -109,6 +109,8 @@ class WorkersCutOff(Struct, frozen=True, array_like=True, tag="cut-off"):
     workers: Annotated[list[str], Meta(max_length=MAX_CUT_OFF)]
     #: True if the follower would lead instead.
     offers: bool
+    #: True if the leader's port has accepted the connections of most of these workers.
+    is_overloaded: bool = False
 
 
 class TakeOver(Struct, frozen=True, array_like=True, tag="take-over"):

@@ -104,6 +104,8 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     unused_8: bool = True
     #: Servers of 0.8 need it to be True.
     unused_9: bool = True
+    #: Those of `unreachable` whose port has accepted the connection.
+    overloaded: Annotated[tuple[str, ...], Meta(max_length=MAX_UNREACHABLE)] = ()
 
 
 class Registered(Struct, frozen=True, array_like=True, tag="registered"):

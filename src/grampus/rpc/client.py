@@ -66,6 +66,10 @@ class ForeignServer(ServerUnreachable):
     """The server at an address has another authority, as it does after a restore."""
 
 
+class NotGreeted(ServerUnreachable):
+    """The port has accepted a direct connection, but the server hasn't answered in time."""
+
+
 class ResponsesOnly(Generic[M]):
     """Handler for a connection on which only this side sends requests.
 
@@ -133,6 +137,8 @@ async def connect(
         if isinstance(error, TimeoutError):
             step = "in the TLS handshake" if connection is None else "to the Hello"
             why = call.late(timeout, step)
+            if call.is_connected and not call.route:
+                raise NotGreeted(call.fail(why)) from error
         elif isinstance(error, ConnectionLost):
             hint = "; its log says why" if tls is not None else ""
             why = f"the connection ended before the Hello was answered: {error}{hint}"

@@ -104,6 +104,10 @@ class Call:
         proxy = self.proxy if self._way == _PROXY else ""
         return " and ".join(filter(None, (proxy, self.passed_on_by)))
 
+    @property
+    def is_connected(self) -> bool:
+        return bool(self._way)
+
     async def add_proxy(self, environ: Mapping[str, str], names: Names) -> None:
         """Adds the proxy that the variables name. A wrong one doesn't stop the other ways."""
         from grampus.system.http_proxy import MAX_ANSWER_BYTES, HttpProxy, ProxyError, proxy_url

@@ -62,7 +62,7 @@ from grampus.protocol.handshake import DEPOSED
 from grampus.protocol.session import MAX_UNREACHABLE
 from grampus.rpc.address import address as address_text
 from grampus.rpc.address import host_and_port
-from grampus.rpc.client import ForeignServer, connect
+from grampus.rpc.client import ForeignServer, NotGreeted, connect
 from grampus.rpc.connection import Connection
 from grampus.rpc.dialer import DIRECT
 from grampus.rpc.wire.calls import ConnectionLost, RequestTimedOut
@@ -178,8 +178,8 @@ class ServerLink:
             partial(self._connect, "bulk"), self._draw_delay, lambda: self._is_large
         )
         self._is_reregistering = False
-        #: For `Register.unreachable`.
-        self._unreachable: set[Address] = set()
+        #: For `Register.unreachable`. A value is True for `Register.overloaded`.
+        self._unreachable: dict[Address, bool] = {}
         #: Session of the newest registration.
         self._session = 0
         #: `Registered.api` of the last registration.
@@ -236,7 +236,7 @@ class ServerLink:
         while True:
             address = self._servers.next()
             level, was_lost = logging.WARNING, False
-            self._unreachable.discard(address)
+            self._unreachable.pop(address, None)
             try:
                 connection = await self._open_control(address)
                 logged.clear()
@@ -245,7 +245,7 @@ class ServerLink:
                 begun = loop.time()
                 reason = await self._keep_alive(connection)
                 if not self._dismissal:
-                    self._unreachable.add(address)
+                    self._unreachable[address] = False
                 was_lost = not self._is_reregistering
                 self._on_control_ended(address, loop.time() - begun)
             except GrampusError as error:
@@ -257,7 +257,7 @@ class ServerLink:
                     now = self._ticks()
                     self._rejected = self._rejected[0] if self._rejected else now, now
                 elif isinstance(error, ServerUnreachable):
-                    self._unreachable.add(address)
+                    self._unreachable[address] = isinstance(error, NotGreeted)
             if reason not in logged and len(logged) < MAX_LOGGED_REASONS:
                 log.log(level, "control connection: %s", reason)
                 logged.add(reason)
@@ -456,10 +456,11 @@ class ServerLink:
         early = self._early[connection] = []
         sent = self._ticks()
         try:
-            failed = tuple(address_text(*each) for each in sorted(self._unreachable))
+            failed = sorted(self._unreachable)[:MAX_UNREACHABLE]
             register = replace(
                 self._register(),
-                unreachable=failed[:MAX_UNREACHABLE],
+                unreachable=tuple(address_text(*each) for each in failed),
+                overloaded=tuple(address_text(*x) for x in failed if self._unreachable[x]),
                 route=connection.route,
             )
             register = replace(register, address=register.address or connection.local_host)

@@ -95,7 +95,8 @@ def test_a_server_takes_the_lead_back_only_if_its_handover_has_helped():
 
 
 def test_the_advice_names_some_workers_and_the_command():
-    text = advice_on_cut_off(list("abcde"), "s1", "10.0.0.1:8471", "s2")
+    text = advice_on_cut_off(list("abcde"), "s1", "10.0.0.1:8471", "s2", False)
+    assert "firewall" in text
     assert "workers a, b, c and 2 more" in text
     assert text.endswith("grampus cluster transfer s2")
 

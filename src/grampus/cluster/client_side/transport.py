@@ -49,6 +49,7 @@ from grampus.errors import (
 from grampus.ledger.keys.commands import Deleted, TxnDone, Written
 from grampus.protocol import Hello, KeysRequest, KeysResponse, Welcome
 from grampus.rpc.address import host_and_port
+from grampus.rpc.client import NotGreeted
 from grampus.rpc.dialer import DIRECT, Dialer
 from grampus.rpc.wire.calls import ConnectionLost, RequestTimedOut
 
@@ -298,7 +299,7 @@ class Attempts:
         self._last_errors[address] = error
         if isinstance(error, OutcomeUnknown):
             self._unknown = error
-        elif self._answered is None or type(error) is not ServerUnreachable:
+        elif self._answered is None or type(error) not in (ServerUnreachable, NotGreeted):
             # An answer of a server explains more than a server that is not reached.
             self._answered = error
 

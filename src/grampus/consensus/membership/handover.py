@@ -49,7 +49,6 @@ TRANSFER_MS = 8_000
 MENTIONED_MS = 60 * 60_000
 #: Number of workers that a sentence names.
 NAMED_WORKERS = 3
-_CHECK = "Check the firewall and the routes between these machines"
 
 
 class _Complaint(Struct):
@@ -67,6 +66,8 @@ class CutOffWorkers:
         #: Recent registrations by worker, the oldest first.
         self._registered: dict[str, int] = {}
         self._waits_until = 0
+        #: As in the last report of a follower.
+        self.is_overloaded = False
         #: When a worker last got through that had not registered lately.
         self._progress_at: int | None = None
 
@@ -150,17 +151,30 @@ def name_workers(workers: Sequence[str]) -> str:
     return f"worker {names}" if len(workers) == 1 else f"workers {names}"
 
 
-def advice_on_cut_off(workers: Sequence[str], leader: str, address: str, follower: str) -> str:
+def what_to_check(is_overloaded: bool) -> str:
+    """`is_overloaded`: the port of a server that workers can't reach accepts their connections."""
+    if is_overloaded:
+        return "Its port accepts connections, so it is probably overloaded: check its CPU load"
+    return "Check the firewall and the routes between these machines"
+
+
+def advice_on_cut_off(
+    workers: Sequence[str], leader: str, address: str, follower: str, is_overloaded: bool
+) -> str:
     """Returns the sentence for users about workers that reach `follower`, but not the leader."""
     return (
         f"The leader {leader} at {address} cannot be reached by {name_workers(workers)}, but"
-        f" {follower} can. {_CHECK}. To move the lead: grampus cluster transfer {follower}"
+        f" {follower} can. {what_to_check(is_overloaded)}. To move the lead: grampus cluster"
+        f" transfer {follower}"
     )
 
 
-def advice_on_handover(workers: Sequence[str], server: str, address: str, age: int) -> str:
+def advice_on_handover(
+    workers: Sequence[str], server: str, address: str, age: int, is_overloaded: bool
+) -> str:
     """Returns the sentence for users about a server that has handed over `age` ms ago."""
     return (
         f"{server} handed over the lead {format_duration(max(round(age, -3), 1000))} ago, because"
-        f" {name_workers(workers)} could not reach it at {address}. {_CHECK}."
+        f" {name_workers(workers)} could not reach it at {address}."
+        f" {what_to_check(is_overloaded)}."
     )

@@ -21,6 +21,7 @@ from grampus.consensus.membership.handover import (
     advice_on_cut_off,
     advice_on_handover,
     name_workers,
+    what_to_check,
 )
 from grampus.consensus.peers.connections import Peers
 from grampus.consensus.raft.replica import RaftReplica
@@ -41,6 +42,7 @@ class _Takeover(NamedTuple):
     leader: Member
     workers: list[str]
     at: int
+    is_overloaded: bool
 
 
 class Handover:
@@ -66,6 +68,8 @@ class Handover:
         self._term, self._known = 0, CutOffWorkers()
         #: Workers that are not reported yet, and the term of the leader that they cannot reach.
         self._unreported: dict[str, int] = {}
+        #: Those of them whose connections the leader's port has accepted.
+        self._not_greeted: set[str] = set()
         self._has_unreported = asyncio.Event()
         self._takeover: _Takeover | None = None
 
@@ -77,6 +81,8 @@ class Handover:
             self._cool_down.on_complaint(self._clock.ticks())
             if len(self._unreported) < MAX_CUT_OFF:
                 self._unreported[worker.name] = self._replica.term
+                if _node_address(leader) in worker.overloaded:
+                    self._not_greeted.add(worker.name)
             self._has_unreported.set()
 
     async def run(self) -> None:
@@ -94,15 +100,17 @@ class Handover:
 
     async def _report(self, workers: list[str]) -> None:
         replica = self._replica
+        is_overloaded = 2 * len(self._not_greeted.intersection(workers)) > len(workers)
+        self._not_greeted.clear()
         leader, term = replica.members.find(replica.leader_id), replica.term
         if not workers or not leader or not self._peers.is_connected(leader.id):
             return
         offers = self._cool_down.offers(self._clock.ticks(), replica.is_starved)
-        report = WorkersCutOff(replica.id, workers, offers)
+        report = WorkersCutOff(replica.id, workers, offers, is_overloaded)
         answer = await self._peers.request(leader.id, report, REPORT_TIMEOUT_S)
         if not isinstance(answer, TakeOver) or not answer.workers or replica.term != term:
             return
-        self._takeover = _Takeover(leader, answer.workers, self._clock.ticks())
+        self._takeover = _Takeover(leader, answer.workers, self._clock.ticks(), is_overloaded)
         log.warning(
             "this server takes the lead from %s, which %s cannot reach",
             leader.name, name_workers(answer.workers),
@@ -130,6 +138,7 @@ class Handover:
             raise NotLeader("this server is no longer the leader")
         now = self._clock.ticks()
         self._cut_off.on_complaints(report.server, report.workers, now)
+        self._cut_off.is_overloaded = report.is_overloaded
         # A server with a slow disk would pass the lead on at once.
         is_fit = not self._replica.slow_disks.get(report.server)
         if not (
@@ -140,9 +149,8 @@ class Handover:
         if workers:
             self._cool_down.on_handed_over(now)
             log.warning(
-                "this server hands over the lead, because %s cannot reach it at %s: check the"
-                " firewall and the routes",
-                name_workers(workers), _node_address(self._me),
+                "this server hands over the lead, because %s cannot reach it at %s. %s",
+                name_workers(workers), _node_address(self._me), what_to_check(report.is_overloaded),
             )  # fmt: skip
         return TakeOver(workers[:MAX_CUT_OFF])
 
@@ -158,13 +166,17 @@ class Handover:
         ]
         workers, follower = max(heard, key=lambda each: len(each[0]), default=([], ""))
         if workers:
-            at = _node_address(self._me)
-            sentences.append(advice_on_cut_off(workers, self._me.name, at, follower))
+            at, is_overloaded = _node_address(self._me), self._cut_off.is_overloaded
+            sentences.append(advice_on_cut_off(workers, self._me.name, at, follower, is_overloaded))
         last = self._takeover
         began = now - replica.leader_age_ms
         if last is not None and began - last.at < TRANSFER_MS and now - last.at < MENTIONED_MS:
             at = _node_address(last.leader)
-            sentences.append(advice_on_handover(last.workers, last.leader.name, at, now - last.at))
+            sentences.append(
+                advice_on_handover(
+                    last.workers, last.leader.name, at, now - last.at, last.is_overloaded
+                )
+            )
         return sentences
 
 

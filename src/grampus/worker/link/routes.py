@@ -37,8 +37,9 @@ if TYPE_CHECKING:
 log = logging.getLogger("grampus.worker")
 
 Peer = Connection[Message]
-#: Seconds from a failure to the search, at least.
-SEARCH_DELAY_S = 0.2
+#: Seconds from a failure to the search. They double while searches find nothing, because the server
+#: may be overloaded, and each probe costs it a handshake.
+SEARCH_DELAY_S, MAX_SEARCH_DELAY_S = 0.2, 3.0
 #: Seconds for the handshake that tests the direct way, and for any other.
 QUICK_S, CONNECT_S = 1.0, 2.0
 GRANT_S = 3.0
@@ -79,6 +80,8 @@ class Routes(Dialer):
         self._lanes: dict[Address, Peer] = {}
         self._refused_until: dict[Address, float] = {}
         self._searches: dict[Address, asyncio.Task[None]] = {}
+        #: The delay of the next search for each server to which the last one has found no route.
+        self._delays: dict[Address, float] = {}
         self._tasks: asyncio.TaskGroup | None = None
         for host, _ in given:
             self.names.expect(host)
@@ -157,6 +160,7 @@ class Routes(Dialer):
 
     def on_registered(self, leader: Address, servers: Sequence[Address], connection: Peer) -> None:
         self._leader, self._servers = leader, list(servers)
+        self._delays.clear()
         self._uses_proxy = connection.route != connection.passed_on_by
         self._entries = {each: entry for each, entry in self._entries.items() if each in servers}
         for host, _ in servers:
@@ -200,12 +204,16 @@ class Routes(Dialer):
         return list(filter(self.is_direct, dict.fromkeys([*self._given, *self._servers])))
 
     async def _search(self, server: Address) -> None:
-        await asyncio.sleep(SEARCH_DELAY_S + self.draw_delay())
+        delay = self._delays.pop(server, SEARCH_DELAY_S)
+        await asyncio.sleep(delay + self.draw_delay())
         if not self.is_direct(server) and await self._try_direct(server):
             return
         # The direct way comes last, in case the server has only just started.
         entry = await self._find_entry(server)
-        if entry is None or (self.is_direct(server) and await self._try_direct(server)):
+        if entry is None:
+            self._delays[server] = min(2 * delay, MAX_SEARCH_DELAY_S)
+            return
+        if self.is_direct(server) and await self._try_direct(server):
             return
         if self._entries.get(server) != entry:
             self._changed.add(server)
