@@ -13,15 +13,15 @@ from tests.support.samples.wheels import make_wheel
 
 SOUND = "python -c 'import whale; print(whale.sound)'"
 TASKS = """
-import subprocess
+import subprocess, sys
 from importlib.metadata import version
 
-UV = ["uv", "pip", "install", "-q", "--offline"]
+UV = ["uv", "pip", "install", "-q", "--offline", "--python", sys.executable]
 
 def look(wheel=""):
     if wheel:
         subprocess.run([*UV, wheel], check=True)
-    asked = ["python", "-c", "import whale; print(whale.sound)"]
+    asked = ["bash", "-lc", "python -c 'import whale; print(whale.sound)'"]
     return [version("whale"), subprocess.check_output(asked, text=True).strip()]
 """
 
@@ -81,6 +81,12 @@ def test_a_job_has_what_it_installs_and_the_next_one_does_not(ground, installer,
     found = submit(ground, *options, command=f"{install} | grep -i error; {look}")
     assert found == ["3"] * (1 if requires else 3)
     assert submit(ground, *options, command=SOUND) == [str(requires or 1)]
+
+
+def test_a_login_shell_stays_in_the_layer(ground):
+    (ground.folder / ".bash_profile").write_text("PATH=/usr/bin:/bin")
+    found = submit(ground, command="echo $VIRTUAL_ENV; bash -lc 'command -v pip uv'")
+    assert found[1:] == [f"{found[0]}/bin/pip", f"{ground.folder}/venv/bin/uv"]
 
 
 @pytest.mark.parametrize("reuse", [False, True, "run"])

@@ -72,6 +72,7 @@ def build(tmp_path, monkeypatch):
         ({"cache": True}, "libraries", "`cache`"),
         ({"stall": 60_000}, "libraries", "`stall`"),
         ({"cwd": "/usr"}, "libraries", "`cwd`"),
+        ({"source": "import numpy, sys; PY = sys.executable"}, "libraries", "`sys.executable`"),
         ({"spark": "s"}, "libraries", "Spark"),
         ({"never_writes": False}, "libraries", "first run"),
         ({"never_writes": False, "source": "import json"}, "libraries", "first run"),

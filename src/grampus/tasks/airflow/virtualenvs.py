@@ -12,6 +12,8 @@ import sys
 from pathlib import Path
 from typing import Any
 
+from grampus.system.started_python import started_python
+
 #: The modules of the operators and of `prepare_virtualenv`, in Airflow 2 and in the provider.
 _PACKAGES = ("airflow", "airflow.providers.standard")
 _VARIABLE = "_GRAMPUS_AIRFLOW_PACKAGES"
@@ -41,7 +43,7 @@ def _preparing_with(tools: Any) -> Any:
             _link(Path(venv_directory))
 
         setattr(tools, name, execute_and_link if system_site_packages else execute)
-        python = sys.executable if python_bin == "python" else python_bin
+        python = started_python() if python_bin == "python" else python_bin
         try:
             return tools.prepare_virtualenv(venv_directory, python, system_site_packages, **more)
         finally:

@@ -26,6 +26,7 @@ from grampus.domain.training.engines import (
 from grampus.domain.workbench import is_interpreter
 from grampus.domain.workflow import Notebook, Shell
 from grampus.system.kept_release import import_root
+from grampus.system.started_python import started_python
 from grampus.tasks.engines.adapting import command_variables
 from grampus.tasks.engines.member import (
     LOOPBACK,
@@ -163,7 +164,7 @@ def start_supervisor(member: Member) -> subprocess.Popen[bytes]:
     if not member.sets_threads:
         env["OMP_NUM_THREADS"] = "1"
     return subprocess.Popen(
-        [sys.executable, "-P", "-m", "grampus.tasks.engines.supervisor"],
+        [started_python(), "-P", "-m", "grampus.tasks.engines.supervisor"],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         env=env,

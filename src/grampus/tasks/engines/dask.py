@@ -8,6 +8,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 
+from grampus.system.started_python import started_python
 from grampus.tasks.engines.adapting import FOLDER_VARIABLE, adapt_calls
 from grampus.tasks.engines.dask_calls import CLIENT_MARK_VARIABLE
 from grampus.tasks.engines.member import Member, Program, require_package
@@ -42,7 +43,7 @@ def programs(member: Member) -> list[Program]:
     processes = max(1, min(place.cpus, place.executor_memory // _LEAST_PROCESS_MEMORY))
     argv = [
         # The tracker of `multiprocessing` removes Dask's semaphores, and would warn about that.
-        *(sys.executable, "-W", "ignore:resource_tracker"),
+        *(started_python(), "-W", "ignore:resource_tracker"),
         *("-P", "-m", "grampus.tasks.engines.dask_node"),
         f"--host={place.host}",
         f"--processes={processes}",

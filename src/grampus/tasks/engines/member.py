@@ -5,7 +5,6 @@ from __future__ import annotations
 import importlib
 import re
 import socket
-import sys
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from importlib import metadata
@@ -14,6 +13,7 @@ from typing import NamedTuple, Protocol, cast
 from msgspec import Struct
 
 from grampus.domain.training.gangs import split_address
+from grampus.system.started_python import started_python
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.masking.cell_secrets import is_in_cell
 
@@ -163,7 +163,7 @@ def require_package(name: str, least: tuple[int, ...], requirement: str) -> None
     try:
         version = metadata.version(name)
     except metadata.PackageNotFoundError:
-        raise TaskFailure(f"{name} is not installed for {sys.executable}: {remedy}") from None
+        raise TaskFailure(f"{name} is not installed for {started_python()}: {remedy}") from None
     if tuple(map(int, re.findall(r"\d+", version))) < least:
         raise TaskFailure(f"{name} {version} is too old for `engine`: {remedy}")
 

@@ -13,6 +13,7 @@ from importlib.util import find_spec
 from pathlib import PurePath
 
 from grampus.system.portable import IS_LINUX
+from grampus.system.started_python import started_python
 from grampus.tasks.engines.adapting import FOLDER_VARIABLE, adapt_calls
 from grampus.tasks.engines.member import LOOPBACK, Member, Program, free_port, require_package
 from grampus.tasks.engines.ray_calls import JOBS_VARIABLE, RESULTS_VARIABLE
@@ -89,7 +90,7 @@ def programs(member: Member) -> list[Program]:
     place = member.place
     store = int(_STORE_SHARE * place.executor_memory)
     argv = [
-        *(sys.executable, "-P", "-m", "grampus.tasks.engines.ray_node", "start", "--block"),
+        *(started_python(), "-P", "-m", "grampus.tasks.engines.ray_node", "start", "--block"),
         f"--node-ip-address={place.host}",
         f"--num-cpus={place.cpus}",
         f"--num-gpus={place.gpus}",
@@ -113,7 +114,7 @@ def programs(member: Member) -> list[Program]:
     page = ["grampus.tasks.engines.ray_page", str(member.dashboard_port), str(port)]
     return [
         _node(*argv, f"--dashboard-host={LOOPBACK}", f"--dashboard-port={port}"),
-        Program("Ray's dashboard", [sys.executable, "-P", "-m", *page], ready="listening"),
+        Program("Ray's dashboard", [started_python(), "-P", "-m", *page], ready="listening"),
     ]
 
 

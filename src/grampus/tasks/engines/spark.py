@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from grampus.domain.training.engines import JARS_VARIABLE
+from grampus.system.started_python import started_python
 from grampus.tasks.engines.member import LOOPBACK, Member, Program, require_package
 from grampus.tasks.engines.spark_leftovers import find_leftover
 from grampus.tasks.spark_server.launch import MIN_SPARK, escape, find_java, find_spark
@@ -90,7 +91,7 @@ def configure(member: Member) -> dict[str, str]:
         "SPARK_LOCAL_HOSTNAME": place.host,
         # Executors get the driver's value, but each member has its Python at another path.
         "PYSPARK_PYTHON": "grampus-python",
-        "PYSPARK_DRIVER_PYTHON": sys.executable,
+        "PYSPARK_DRIVER_PYTHON": started_python(),
         CWD_VARIABLE: member.cwd,
         "PATH": f"{place.scratch}/bin:{home}/bin:{os.environ.get('PATH', os.defpath)}",
     }
@@ -107,7 +108,7 @@ def _can_java_write_home() -> bool:
 
 
 def _write_scripts(member: Member, home: Path) -> None:
-    python, submit = shlex.quote(sys.executable), shlex.quote(f"{home}/bin/spark-submit")
+    python, submit = shlex.quote(started_python()), shlex.quote(f"{home}/bin/spark-submit")
     # An address is a position in CUDA_VISIBLE_DEVICES.
     gpus = {"name": "gpu", "addresses": [str(each) for each in range(member.place.gpus)]}
     imports = shlex.quote(os.environ.get("PYTHONPATH", ""))

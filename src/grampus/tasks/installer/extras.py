@@ -9,10 +9,11 @@ from __future__ import annotations
 
 import os
 import shlex
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib.util import find_spec
+
+from grampus.system.started_python import started_python
 
 _MLFLOW = ">=3.18,<3.20"
 #: The extras of pyproject.toml that nodes need. A test compares the two.
@@ -45,7 +46,7 @@ def installer(python: str) -> list[str]:
 
 def install_extra(extra: str) -> str:
     """Returns the command that installs an extra into the environment of this process."""
-    return shlex.join([*installer(sys.executable), *EXTRAS[extra]])
+    return shlex.join([*installer(started_python()), *EXTRAS[extra]])
 
 
 def installed_version(package: str) -> str | None:
@@ -78,7 +79,7 @@ def unsupported_versions(extra: str) -> str:
         return ""
     if not has_packages(extra):
         replacements += [text for text in EXTRAS[extra] if text not in replacements]
-    command = shlex.join([*installer(sys.executable), *replacements])
+    command = shlex.join([*installer(started_python()), *replacements])
     return f"Grampus doesn't support {' or '.join(found)}. To fix that, run: {command}"
 
 

@@ -13,11 +13,14 @@ from collections.abc import Container, Mapping
 
 from grampus.system.file_times import UNMODIFIED_MTIME_NS
 from grampus.system.portable import lock_file
+from grampus.system.started_python import name_python
 
 #: The variable with the layer's folder of packages.
 LAYER = "GRAMPUS_LAYER"
 #: The file in a layer that a shared process locks as long as it lives.
 LOCK = "pyvenv.cfg"
+#: The file in a layer that Bash reads after a profile, which may have reset PATH.
+AFTER_PROFILE = "after-profile.sh"
 
 #: The folder of packages that this shared process holds.
 _held: list[str] = []
@@ -32,6 +35,8 @@ def layer_variables(env: Mapping[str, str], declared: Container[str] = ()) -> di
     place, path = place_of(env[LAYER]), env.get("PATH", os.defpath)
     first = f"{place}/bin{os.pathsep}"
     found = {"PATH": first + path.removeprefix(first), "VIRTUAL_ENV": place}
+    if "PATH" not in declared and env.get("BASH_ENV", AFTER_PROFILE).endswith(AFTER_PROFILE):
+        found["BASH_ENV"] = f"{place}/{AFTER_PROFILE}"
     return {name: text for name, text in found.items() if name not in declared}
 
 
@@ -44,7 +49,10 @@ def enter_layer(declared: Container[str], *, is_shared: bool, is_same_python: bo
         os.environ[LAYER] = _held[0]
     site = os.environ[LAYER]
     os.environ.update(layer_variables(os.environ, declared))
-    if is_same_python and site not in sys.path:
+    if not is_same_python:
+        return
+    name_python(f"{place_of(site)}/bin/python")
+    if site not in sys.path:
         standard = (n for n, each in enumerate(sys.path, 1) if each.endswith("lib-dynload"))
         sys.path.insert(next(standard, 0), site)
 

@@ -13,6 +13,7 @@ from typing import NoReturn
 
 import msgspec
 
+from grampus.system.started_python import started_python
 from grampus.system.syscalls import memfd_create
 from grampus.tasks.secret_values import SecretValues
 
@@ -32,7 +33,7 @@ def restart(variables: Mapping[str, str], folder: str, values: SecretValues) -> 
             stream.flush()
     os.chdir(folder)
     root = os.path.dirname(os.path.dirname(_TASKS))
-    os.execve(sys.executable, [sys.executable, os.path.join(_TASKS, "boot.py"), root], env)
+    os.execve(started_python(), [started_python(), os.path.join(_TASKS, "boot.py"), root], env)
 
 
 def _connection_to_shim() -> dict[str, str]:

@@ -19,6 +19,7 @@ from multiprocessing.connection import Client, Connection
 from pathlib import Path
 from typing import Any, TextIO, TypeVar, cast
 
+from grampus.system.started_python import started_python
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.isolation.draws import LENDER, Loan
 from grampus.tasks.models.isolation.messages import (
@@ -51,7 +52,7 @@ class ModelProcess:
         self._stdout, self._stderr = _Output(), _Output()
         self._sent: Surroundings | None = None
         self._process = subprocess.Popen(
-            [sys.executable, "-P", "-u", "-X", f"utf8={sys.flags.utf8_mode}", _BOOT],
+            [started_python(), "-P", "-u", "-X", f"utf8={sys.flags.utf8_mode}", _BOOT],
             bufsize=0, stdin=subprocess.PIPE, stdout=self._stdout.file, stderr=self._stderr.file,
         )  # fmt: skip
         running.add(self._process.pid)

@@ -21,7 +21,13 @@ from grampus.domain.definition.project_lines import BUILT_MODULES
 from grampus.domain.definition.python_lines import PYTHON_VARIABLE
 from grampus.system.file_times import UNMODIFIED_MTIME_NS
 from grampus.tasks.installer.layer import Base, create_venv, make_layer
-from grampus.tasks.startup.own_layer import LOCK, changing_folders, is_empty, place_of
+from grampus.tasks.startup.own_layer import (
+    AFTER_PROFILE,
+    LOCK,
+    changing_folders,
+    is_empty,
+    place_of,
+)
 from grampus.worker.process.file_tree import remove
 from grampus.worker.staging.environments.pin_files import python_pins
 
@@ -34,6 +40,12 @@ _LAUNCHER = """\
 '''
 import os, runpy
 runpy.run_path(os.path.join({programs!a}, os.path.basename(__file__)), run_name="__main__")
+"""
+#: A profile that activates another environment keeps it. `bash -x` shows none of this.
+_AFTER_PROFILE = """\
+{{ if shopt -q login_shell && [ "${{VIRTUAL_ENV-}}" = {place} ]; then
+    PATH={place}/bin:{programs}:$PATH
+fi; }} 2>/dev/null
 """
 _HEAD_BYTES = 1024
 
@@ -82,7 +94,9 @@ class Layers:
         try:
             create_venv(place, base)
             make_layer(place, base)
-            _add_launchers(place, os.path.dirname(python))
+            _add_launchers(place, programs := os.path.dirname(python))
+            quoted = {"place": shlex.quote(str(place)), "programs": shlex.quote(programs)}
+            (place / AFTER_PROFILE).write_text(_AFTER_PROFILE.format_map(quoted))
             if Path(python).parents[1].joinpath(BUILT_MODULES).exists():
                 (place / BUILT_MODULES).touch()
             for folder in changing_folders(site := str(base.site_in(place))):

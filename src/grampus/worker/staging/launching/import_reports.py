@@ -12,13 +12,13 @@ from msgspec.structs import replace
 
 from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.definition.workflow_module import first_module
-from grampus.domain.workflow import Python
+from grampus.domain.workflow import Python, Task
 from grampus.tasks.launch import Plan, Process
 from grampus.tasks.startup.import_check import ImportReport
 from grampus.tasks.startup.import_variables import CHECKED_IMPORTS, IMPORT_REPORT
 from grampus.tasks.startup.libraries import FOLDER, SLOW, is_read_on_load, package_of
 from grampus.worker.process.warden_messages import WarmLibraries
-from grampus.worker.staging.launching.preloading import find_imports
+from grampus.worker.staging.launching.preloading import SourceImports, find_imports
 
 #: If a module's report is dropped, one more of its attempts starts cold.
 MAX_REPORTS = 1024
@@ -44,8 +44,7 @@ class ImportReports:
         task = plan.task
         assert isinstance(task.action, Python)
         first = first_module(task.action.call, task.env)
-        found = find_imports(bundle, task.action.call, task.env.get(IMPORT_PATH, "."), first)
-        if found is None:
+        if (found := imports_of(task, bundle)) is None:
             return None, ""
         imports, report, obstacle = found.imports, None, ""
         if found.needs_check:
@@ -74,6 +73,12 @@ class ImportReports:
             # It is random, because attempts of an earlier worker process may still write theirs.
             self._paths[key] = self._folder / os.urandom(8).hex()
         return self._paths[key]
+
+
+def imports_of(task: Task, bundle: str) -> SourceImports | None:
+    assert isinstance(task.action, Python)
+    first = first_module(task.action.call, task.env)
+    return find_imports(bundle, task.action.call, task.env.get(IMPORT_PATH, "."), first)
 
 
 def describe_libraries(

@@ -41,6 +41,8 @@ class SourceImports(NamedTuple):
     needs_check: bool
     #: Whether there are several tasks. One task and its workflow would never use a fork server.
     is_shared: bool
+    #: Whether it names `sys.executable`, which differs between attempts.
+    names_python: bool = False
 
 
 @lru_cache(maxsize=1024)
@@ -63,6 +65,7 @@ def find_imports(
         reader.has_unseen_imports
         or any(package_of(each) in SHARED and each not in leading for each in later),
         len(reader.leading_imports) > 2,
+        reader.names_python,
     )
 
 
@@ -90,7 +93,7 @@ class _Reader:
         self.imports: list[str] = []
         #: The imports with which each function begins, by module and name.
         self.leading_imports: dict[tuple[str, str], list[str]] = {}
-        self.is_cold = False
+        self.is_cold = self.names_python = False
         #: How many imports precede the first statement that could affect one, if there is any.
         self.leading_count: int | None = None
         self.has_unseen_imports = False
@@ -136,6 +139,7 @@ class _Reader:
             return
         source = path.read_bytes()
         self.is_cold |= b"GRAMPUS_WARM" in source
+        self.names_python |= b"sys.executable" in source
         body = parse_in_thread(source).body
         for each in body:
             if isinstance(each, _Function):

@@ -68,7 +68,7 @@ from grampus.worker.staging.environments.images.image_launch import prepare_in_i
 from grampus.worker.staging.environments.layers import base_variables
 from grampus.worker.staging.environments.project_python import python_warning
 from grampus.worker.staging.launching.http_forks import http_libraries
-from grampus.worker.staging.launching.import_reports import ImportReports
+from grampus.worker.staging.launching.import_reports import ImportReports, imports_of
 from grampus.worker.staging.launching.run_forks import run_libraries
 from grampus.worker.staging.launching.run_sharing import RunSharing
 from grampus.worker.staging.launching.start_method import choose_start
@@ -432,7 +432,14 @@ class LaunchSteps:
                 (AIRFLOW,), NO_BUNDLE, is_shared=True, changed=process.unrendered
             )
             return
-        if method == "module" and (not staged.unpacked or staged.unpacked.was_read(staged.since)):
+        if (
+            method == "module"
+            and (found := imports_of(attempt.task, bundle))
+            and found.names_python
+        ):
+            # The module could keep the fork server's Python, or install into it.
+            staged.cold_reason = "its module names `sys.executable`"
+        elif method == "module" and (not staged.unpacked or staged.unpacked.was_read(staged.since)):
             staged.module = WarmModule(staged.function.partition(":")[0], bundle)
         libraries, obstacle = self.reports.choose_libraries(attempt.plan, process, bundle)
         # A check may restart a fork, which only slow libraries are worth in a first run.
