@@ -17,6 +17,7 @@ import { Head } from "../run/head"
 import { Inspector } from "../run/inspector"
 import { JobPanel } from "../run/job_panel"
 import { neighbour } from "../run/neighbours"
+import { Restarts } from "../run/restarts"
 import { Actions, needsSummary, Summary } from "../run/summary"
 import { TaskPanel } from "../run/task_panel"
 import { isDriver } from "../run/task_rows"
@@ -32,7 +33,8 @@ export function RunPage({ run: id, task: asked }: { run: string; task: string | 
   const { data: run, error } = useRead<RunDetails>(address(["runs", id]), {
     every: (data) => (data && isFinal(data.state) ? CALM_MS : LIVE_MS),
   })
-  const { rows, graph, selected, task, element, error: tasksError } = useTasks(run, asked)
+  const tasks = useTasks(run, asked)
+  const { rows, graph, selected, task, element, error: tasksError } = tasks
   useRefreshAfter(run?.state, `${address(["runs", run?.id ?? id])}/`)
   const driver = rows?.find(isDriver)
   const calls = useCalls(driver && run)
@@ -101,6 +103,7 @@ export function RunPage({ run: id, task: asked }: { run: string; task: string | 
         <RunQuestions run={run.id} first={asked} />
       )}
       {needsSummary(run) && <Summary {...selection} isDeleted={isDeleted} tasks={rows ?? []} />}
+      <Restarts run={run.id} tasks={tasks.restarted} />
       {run.datasets?.length > 0 && <RunDatasets run={run} />}
       {run.may_have_models && <RunModels run={run.id} />}
       <ProblemText error={isDeleted ? null : tasksError} />

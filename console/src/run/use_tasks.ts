@@ -24,6 +24,8 @@ export interface Tasks {
   task: Task | undefined
   /** Name of the element in the address, as `load.17`, if the task runs for each one of a list. */
   element: string | undefined
+  /** The tasks that were started again. Of a large run, only the selected one is known. */
+  restarted: Task[]
   error: Problem | null
 }
 
@@ -65,6 +67,7 @@ export function useTasks(run: RunDetails | undefined, asked: string | undefined)
     selected,
     task: isLarge ? one.data : list.data?.items.find((task) => task.name === selected),
     element: element && asked,
+    restarted: (list.data?.items ?? (one.data ? [one.data] : [])).filter((task) => task.restarted),
     error: list.error ?? columns.error ?? (isLarge ? graph.error : null) ?? one.error,
   }
 }

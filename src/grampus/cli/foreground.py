@@ -31,16 +31,25 @@ def run_node(main: Coroutine[Any, Any, None]) -> None:
         write_counts()
 
 
+def detach_event(is_set: bool) -> asyncio.Event:
+    """Returns the event that leaves running tasks to the next start. `is_set` is `--detach`."""
+    event = asyncio.Event()
+    if is_set:
+        event.set()
+    return event
+
+
 async def run_until_signal(
     process: Coroutine[Any, Any, None],
     *,
-    detach: bool,
+    detach: asyncio.Event,
+    can_detach: bool = True,
     intercept: Callable[[int], bool] = lambda number: False,
 ) -> None:
-    """Runs `process` until it ends or SIGINT or SIGTERM arrives, which cancels it.
+    """Runs `process` until it ends or SIGINT, SIGTERM or SIGUSR1 arrives, which cancels it.
 
-    Returns normally after a signal. `detach` only selects the message. A signal for which
-    `intercept` returns True cancels nothing."""
+    Returns normally after a signal. SIGUSR1 also sets `detach`, which `process` has too. A signal
+    for which `intercept` returns True cancels nothing."""
     me = asyncio.current_task()
     assert me is not None
     cancel = me.cancel
@@ -49,21 +58,23 @@ async def run_until_signal(
     def stop(number: int) -> None:
         nonlocal stopped
         if stopped:
-            why = "" if detach else ": running tasks have their grace period to end"
+            why = "" if detach.is_set() else ": running tasks have their grace period to end"
             note(f"still stopping{why}")
             return
         if intercept(number):
             return
         stopped = True
+        if number == signal.SIGUSR1 and can_detach:
+            detach.set()
         cancel()
         note(
             "stopping: running tasks continue, and the next start takes them over"
-            if detach
+            if detach.is_set()
             else "stopping: running tasks are asked to end"
         )
 
     loop = asyncio.get_running_loop()
-    for number in (signal.SIGINT, signal.SIGTERM):
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGUSR1):
         loop.add_signal_handler(number, stop, number)
     try:
         await process

@@ -112,11 +112,11 @@ WORKER_CREDENTIAL = "worker-credential"
 LOOPBACK = "127.0.0.1"
 
 
-async def run_up(config: Config, ready: Callable[[str], None], *, detach: bool = False) -> None:
+async def run_up(config: Config, ready: Callable[[str], None], *, detach: asyncio.Event) -> None:
     """Runs a node until it is cancelled, then stops it in order and raises CancelledError. `ready`
     is called with the URL of the API.
 
-    With `detach`, or after a failure, running attempts continue, and the next start takes them
+    If `detach` is set, or after a failure, running attempts continue, and the next start takes them
     over. Raises FolderError, Refused or another GrampusError when the node cannot start or
     continue. If the disk hangs during the stop, an `ExitTimer` ends the process."""
     sys.setswitchinterval(SWITCH_INTERVAL_S)
@@ -129,7 +129,7 @@ async def run_up(config: Config, ready: Callable[[str], None], *, detach: bool =
         raise (without_other_copy(config, error) if is_alone else error) from errors
 
 
-async def _run_node(config: Config, ready: Callable[[str], None], detach: bool) -> None:
+async def _run_node(config: Config, ready: Callable[[str], None], detach: asyncio.Event) -> None:
     async with contextlib.AsyncExitStack() as stack:
         node = await StandaloneNode.open(config, stack)
         try:
@@ -257,7 +257,7 @@ class StandaloneNode:
         return cls(config, folder, ledger, replica, connections, keys, release)
 
     async def run(
-        self, group: asyncio.TaskGroup, ready: Callable[[str], None], detach: bool
+        self, group: asyncio.TaskGroup, ready: Callable[[str], None], detach: asyncio.Event
     ) -> None:
         """Runs the node until it is cancelled or a component fails."""
         services, state = self._services, self._config.state
@@ -326,7 +326,7 @@ class StandaloneNode:
             services.leadership.stop()
             if tasks.failure is None:
                 await services.alert_sender.finish()
-            if detach or tasks.failure is not None:
+            if detach.is_set() or tasks.failure is not None:
                 worker.detach()
                 services.leave_gateway_behind()
             else:

@@ -68,7 +68,7 @@ async def run_worker(
     credential: str | SharedSecret,
     ready: Callable[[], None],
     *,
-    detach: bool = False,
+    detach: asyncio.Event,
     departure: Departure,
     ready_file: ReadyFile | None = None,
     secrets: Sequence[Path] = (),
@@ -192,7 +192,7 @@ async def _work(
     group: asyncio.TaskGroup,
     ready: Callable[[], None],
     grace: int,
-    detach: bool,
+    detach: asyncio.Event,
     departure: Departure,
     presence: asyncio.Task[None],
 ) -> None:
@@ -215,7 +215,7 @@ async def _work(
         departure.is_stopping = True
         has_departed = departed.done()
         departed.cancel()
-        if (detach and not has_departed) or working.done():
+        if (detach.is_set() and not has_departed) or working.done():
             worker.detach()
         else:
             if departure.ephemeral:

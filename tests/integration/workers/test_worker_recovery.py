@@ -217,13 +217,13 @@ def test_attempts_of_a_dead_warden_are_lost_and_run_again(site: Site, node_too: 
     assert site.diary() == ["start 1", "start 2", "end 2"]
 
 
-def test_detach_leaves_attempts_to_the_next_start_but_not_to_a_copy(
+def test_sigusr1_leaves_attempts_to_the_next_start_but_not_to_a_copy(
     site: Site,
 ) -> None:
-    client = site.up("--detach")
+    client = site.up()
     run = site.start(client)
     instance = site.instance
-    site.end()
+    site.end(signal.SIGUSR1)
     assert len(find_marked(instance)) >= 1
     copy = site.folder / "copy"
     shutil.copytree(site.data, copy, ignore=shutil.ignore_patterns("*.sock"))

@@ -67,8 +67,9 @@ def up(
     """Start a node: a server and a worker in one process.
 
     It prints `ready URL` on stdout when it accepts work, and runs until Ctrl-C or SIGTERM. Then
-    running tasks get SIGTERM and, after their grace period (default: 10s), SIGKILL. With --detach
-    they continue, and the next start with the same data folder takes them over.
+    running tasks get SIGTERM and, after their grace period (default: 10s), SIGKILL, and start over
+    later. To restart without that, stop it with SIGUSR1, or start it with --detach. The tasks then
+    continue, and the next start with the same data folder takes them over.
 
     The next start in a data folder uses the same options again, except --detach and those for the
     log, unless an option or setting says otherwise.
@@ -100,7 +101,7 @@ def up(
 async def _run(config: Config, restored: str, detach: bool) -> None:
     import sys
 
-    from grampus.cli.foreground import note_variables, print_hints, run_until_signal
+    from grampus.cli.foreground import detach_event, note_variables, print_hints, run_until_signal
     from grampus.cli.output import note
     from grampus.processes.up import run_up
 
@@ -123,7 +124,8 @@ async def _run(config: Config, restored: str, detach: bool) -> None:
     if restored:
         note(f"as at the last start in this folder: {restored}")
     note_variables(config)
-    await run_until_signal(run_up(config, ready, detach=detach), detach=detach)
+    detaches = detach_event(detach)
+    await run_until_signal(run_up(config, ready, detach=detaches), detach=detaches)
 
 
 def _console_link(config: Config, url: str) -> str:

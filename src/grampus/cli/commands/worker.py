@@ -165,7 +165,7 @@ def start(
     without help, and later starts need only --data.
 
     It runs until Ctrl-C or SIGTERM. Then running tasks get SIGTERM and, after their grace period
-    (default: 10s), SIGKILL. With --detach, and after a `kill -9` of the worker, they continue, and
+    (default: 10s), SIGKILL. With --detach, and after SIGUSR1 or a `kill -9`, they continue, and
     the next start with the same data folder takes them over.
 
     \b
@@ -229,7 +229,7 @@ async def _run(
     ready_file: ReadyFile | None,
     secrets: list[Path],
 ) -> None:
-    from grampus.cli.foreground import note_variables, run_until_signal
+    from grampus.cli.foreground import detach_event, note_variables, run_until_signal
     from grampus.cli.output import note
     from grampus.processes.worker import run_worker
 
@@ -241,17 +241,20 @@ async def _run(
         f" data in {config.data}"
     )
     note_variables(config)
+    detaches = detach_event(detach)
     work = run_worker(
         config,
         servers,
         shown,
         ready,
-        detach=detach,
+        detach=detaches,
         departure=departure,
         ready_file=ready_file,
         secrets=secrets,
     )
-    await run_until_signal(work, detach=detach, intercept=departure.on_signal)
+    await run_until_signal(
+        work, detach=detaches, can_detach=not departure.ephemeral, intercept=departure.on_signal
+    )
 
 
 def _servers(join: str | None, config: Config, before: list[Address]) -> list[Address]:

@@ -72,7 +72,6 @@ def print_run(
 ) -> None:
     """Prints a run with its tasks. `waits`: see `find_waits`."""
     from grampus.clock import SystemClock
-    from grampus.domain.run import FINAL_TASK
     from grampus.system.team_files import TEAMS, team_key
 
     now = SystemClock().now()
@@ -123,12 +122,11 @@ def print_run(
         # A task that is skipped in a later round has attempts, too.
         where = last.worker if last and begun is not None else _some_of(task.workers)
         why = task.reason or (_attempt_note(last, now) if last else "") or waits.get(task.name, "")
-        if not why and task.state not in FINAL_TASK:
-            why = _loss_note(task.attempts)
         if not why and task.sub_run is not None:
             why = f"run {task.sub_run}"
         if task.optional and task.state in FAILED:
             why = f"optional: {why}" if why else "optional"
+        why = "; ".join(filter(None, (why, task.restarted)))
         rows.append(
             (task.name, task.operator or task.kind, str(task.state), tries, took, where, why)
         )
@@ -272,14 +270,6 @@ def time_taken(run: Run, now: int) -> str:
     """Returns how long the run has taken so far, or "" before its start. `now` is in wall ms."""
     begun = to_ms(run.started)
     return "" if begun is None else short_duration((to_ms(run.ended) or now) - begun)
-
-
-def _loss_note(attempts: Sequence[Attempt]) -> str:
-    """Returns why the attempt before the last one was lost, or "". It does not count as a try."""
-    if len(attempts) < 2 or attempts[-2].state != "LOST":
-        return ""
-    lost = attempts[-2]
-    return f"attempt {lost.attempt} was lost" + (f": {lost.error}" if lost.error else "")
 
 
 def _attempt_note(last: Attempt, now: int) -> str:

@@ -338,6 +338,8 @@ class TaskView(Struct, frozen=True, kw_only=True):
     workers: tuple[str, ...] = ()
     #: For a `map` with `reuse: run`: see `read_sharing`.
     sharing: tuple[str, ...] = ()
+    #: See `describe_restarts`.
+    restarted: str = ""
 
 
 class TaskColumnsView(Struct, frozen=True, kw_only=True):

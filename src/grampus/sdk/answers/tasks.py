@@ -180,6 +180,7 @@ class TaskRun(Struct, frozen=True, kw_only=True):
     `operator`: the operator of an Airflow task, or "".
     `workers`: with `map`, where its last elements ran, or its failed ones if it has failed.
     `sharing`: with `reuse: run`, a few lines on how its elements or calls shared their processes.
+    `restarted`: why it was started again after an attempt was lost or stopped, or "".
     """
 
     name: str
@@ -205,6 +206,7 @@ class TaskRun(Struct, frozen=True, kw_only=True):
     operator: str = ""
     workers: tuple[str, ...] = ()
     sharing: tuple[str, ...] = ()
+    restarted: str = ""
 
 
 class LogPiece(Struct, frozen=True, kw_only=True):

@@ -160,6 +160,11 @@ class TaskAnswer(Answer):
         description="For elements or dynamic calls with `reuse: run`: up to five lines on how many"
         " of the first 1,000 attempts shared a process, and why others didn't.",
     )
+    restarted: str = Field(
+        default="",
+        description="Why it was started again after an attempt was lost or stopped, which uses no"
+        " retry; otherwise empty. For a `map`, this covers the first 10,000 elements.",
+    )
 
 
 class TaskList(Answer):

@@ -19,6 +19,7 @@ from grampus.ledger.runs.queries.attempt_outcomes import (
     read_outcomes,
 )
 from grampus.ledger.runs.queries.element_processes import read_sharing
+from grampus.ledger.runs.queries.restarts import describe_restarts
 from grampus.ledger.runs.queries.sub_runs import read_child
 from grampus.ledger.runs.queries.workers.task_workers import read_map_workers
 from grampus.ledger.runs.views import (
@@ -161,6 +162,7 @@ def _task_view(
         workers=read_map_workers(db, run, index, has_failed=state == TaskState.FAILED)
         if counts else (),
         sharing=read_sharing(db, run, index) if counts and task.reuse == "run" else (),
+        restarted=describe_restarts(db, run, graph, index, attempts),
         sub_run=read_child(db, run, index) if task_index(index) in graph.starts else "",
         optional=task.optional, cleanup=task.cleanup or "", rules=rules_of(task),
         task_group=task.task_group, operator=operator_of(task),
