@@ -229,6 +229,23 @@ def _place_loose_files(layout: Layout, files: list[str], tree: Tree, writer: Wri
             raise _beside(file, writer)
 
 
+def check_for_data(tree: Tree, layout: Layout | None = None) -> None:
+    """Raises UsageError if a writer has replaced everything with markers that have content. The
+    servers only see sizes, so they would take those for data."""
+    filled = [file for file in sorted(tree.files) if _has_content(file, tree)]
+    if not all(map(_is_marker, filled)):
+        return
+    emptied = set() if layout is None else {layout.paths[name] for name in layout.emptied}
+    for file in filled:
+        folder, _, name = file.rpartition("/")
+        is_stored = layout is None or _partition_of(file, layout.depth) != LOOSE
+        if is_stored and (name == "_SUCCESS" or not emptied.isdisjoint(with_parents(folder))):
+            raise UsageError(
+                f"it has written no data, only {file}. If that can be right, add"
+                " `allow_empty: true` to its entry in `writes`"
+            )
+
+
 def list_markers(folder: str) -> list[str]:
     """Returns the markers with content that lie directly in a dataset's folder."""
     with suppress(OSError), os.scandir(folder) as items:

@@ -285,6 +285,27 @@ async def test_a_marker_that_replaces_the_data_of_a_partition_warns(table):
     assert "wrote no data to day=1 of" in warning
 
 
+@pytest.mark.parametrize("selectors", [("day=1",), ("*",), ()])
+@in_loop
+async def test_a_marker_with_content_is_no_data(table, selectors):
+    await table.write({"day=1/a": b"1"}, "*")
+    read = await table.write({"day=1/_SUCCESS": b"{}"}, *selectors, replace=True)
+    assert "no data, only day=1/_SUCCESS" in read.error
+    files = {"day=1/_SUCCESS": b"{}", "day=1/b": b"2"}
+    await table.write(files, *selectors, replace=True)
+    assert await table.read() == files
+
+
+@pytest.mark.parametrize("allow_empty", [False, True])
+@in_loop
+async def test_only_allow_empty_lets_a_marker_replace_a_whole_dataset(table, allow_empty):
+    entry = DatasetWrite("data", replace=True, allow_empty=allow_empty)
+    task = Task("t", Shell("true"), writes={"shop": entry})
+    staged = await table.one.lend(task, (GivenDataset("shop", 0, None, ""),))
+    fill(data(staged), {"_SUCCESS": b"{}"})
+    assert ("no data, only _SUCCESS" in (await table.one.finish(staged)).error) != allow_empty
+
+
 @in_loop
 async def test_copies_do_not_pile_up_when_readers_take_those_of_writers(table):
     await table.write({f"day={day}/a": b"1" for day in range(36)}, "*")

@@ -10,7 +10,7 @@ from itertools import chain
 from pathlib import Path
 
 from grampus.datasets.named_folders import all_at, is_folder, name_some, split_folder
-from grampus.datasets.partition_layout import Layout, Writer, list_tree, plan_layout
+from grampus.datasets.partition_layout import Layout, Writer, check_for_data, list_tree, plan_layout
 from grampus.domain.datasets.emptying import describe_emptied
 from grampus.domain.datasets.missing_partitions import describe_lack, describe_unmatched
 from grampus.domain.datasets.options import DatasetUse
@@ -151,6 +151,16 @@ class LocalPartitions:
         if filled and not self.use.allows_empty and not _has_data(self._folder):
             self._reject(writer)
             raise TaskFailure(describe_emptied(self.use.dataset, filled if self.selectors else ()))
+        if writer.replaces and not self.use.allows_empty:
+            self._check_for_data(writer)
+
+    def _check_for_data(self, writer: Writer) -> None:
+        try:
+            tree = list_tree(self._folder)
+            check_for_data(tree, plan_layout(tree, writer, ()) if self.selectors else None)
+        except (UsageError, TooLarge) as error:
+            self._reject(writer)
+            raise TaskFailure(f"the dataset {self.use.dataset} can't be saved: {error}") from None
 
     def _accept(self, writer: Writer, before: list[str], own: Collection[str]) -> None:
         replaced = before if writer.replaces else []

@@ -61,6 +61,8 @@ class Loan(Struct, frozen=True):
     inputs: dict[str, str] = {}
     is_read_only: bool = False
     replaces: bool = False
+    #: It replaces, and doesn't have `allow_empty`.
+    needs_data: bool = False
 
     def on_disk(self) -> str:
         work = self.work if os.path.lexists(self.work) else self.held

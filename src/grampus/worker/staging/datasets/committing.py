@@ -15,7 +15,7 @@ from grampus.datasets.blobs import Damaged, Fetch
 from grampus.datasets.commit import Committed, commit
 from grampus.datasets.entries import show_path
 from grampus.datasets.index import Index
-from grampus.datasets.partition_layout import Writer, list_markers
+from grampus.datasets.partition_layout import Writer, check_for_data, list_markers, list_tree
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.options import describe_read_only
 from grampus.domain.datasets.versions import (
@@ -165,6 +165,8 @@ class DatasetCommitter:
 
     async def _commit(self, copy: Copy, loan: Loan, *, notes_count: bool = False) -> Change:
         def work(folder: str, opened: Opened, thread: CopyThread, skip: _OnSkipped) -> Committed:
+            if loan.needs_data and os.path.exists(f"{folder}/_SUCCESS"):
+                check_for_data(list_tree(folder))
             settle = partial(opened.deployed.settle, folder, loan.inputs)
             settled = thread.call(self._patiently(settle))
             committed = commit(

@@ -74,6 +74,7 @@ class Part:
     is_read_only: bool = False
     is_shared: bool = False
     replaces: bool = False
+    allows_empty: bool = False
 
     @property
     def hash(self) -> str:

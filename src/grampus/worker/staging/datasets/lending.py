@@ -95,6 +95,7 @@ class DatasetLending:
             deployed, writes = _find_deployed(bundle, name, folder), use.is_write
             part = Part(staged, state, given[key], folder, writes, deployed, fetch, on_progress)
             part.is_read_only, part.replaces = use.is_read_only, use.replaces
+            part.allows_empty = use.allows_empty
             if key not in state.opened:
                 state.opened[key] = await self.filler.open(part)
             if part.opened.missing:
@@ -183,6 +184,7 @@ class DatasetLending:
         loan = Loan(
             part.staged.stem, given, part.writes, state.work, held, part.folder, path,
             part.deployed, format, part.inputs or {}, part.is_read_only, part.replaces,
+            needs_data=part.replaces and not part.allows_empty,
         )  # fmt: skip
         copy.record = replace(copy.record, loan=loan)
         copy.save()

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from grampus.datasets.blobs import Store
-from grampus.datasets.partition_layout import Writer, list_tree, plan_layout
+from grampus.datasets.partition_layout import Writer, check_for_data, list_tree, plan_layout
 from grampus.datasets.partitioned import commit_partitions
 from grampus.datasets.progress import Progress
 from grampus.datasets.reading import Secrets
@@ -37,7 +37,10 @@ def save_partitions(
     assert loan is not None
     given = loan.given
     writer = Writer(given.selectors, loan.replaces, given.depth, given.names_folders)
-    layout = plan_layout(list_tree(folder, saving.progress), writer, opened.existing or ())
+    tree = list_tree(folder, saving.progress)
+    layout = plan_layout(tree, writer, opened.existing or ())
+    if loan.needs_data:
+        check_for_data(tree, layout)
     committed = commit_partitions(
         folder, layout, opened.partitions, scan=copy.record.scan, path=loan.path, **saving._asdict()
     )
