@@ -5,6 +5,7 @@ compares the version of its ledger with these names."""
 OLDEST_APPLIED = 15
 
 CONVERTED_VERSION = 16  # Stored definitions have no marks of their age, and some are held.
+REFUSED_EVENTS_VERSION = 16  # A full backlog of kept events refuses senders, and drops nothing.
 AFTER_ALERT_VERSION = 16  # A task whose run an alert has started can send any command.
 RELEASING_VERSION = 16  # Whatever is deleted lists its blobs as released.
 ONCE_VERSION = 16  # A client's write is applied at most once, and not after its deadline.

@@ -9,6 +9,7 @@ import pytest
 from grampus.domain.schedules.event_schedule import decide_start
 from grampus.domain.workflow import Param, Schedule, Shell, Task, Workflow
 from grampus.ids import run_id_of_key
+from grampus.ledger.apply_versions import OLDEST_APPLIED
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
     CancelRun,
@@ -30,8 +31,8 @@ def run_of(event):
 
 
 class Shop(Orders):
-    def __init__(self, overlap="queue", by=BY):
-        super().__init__()
+    def __init__(self, overlap="queue", by=BY, version=None):
+        super().__init__(version=version)
         self.overlap, self.by, self.query = overlap, by, self.ledger.database.query
         self.deploy()
 
@@ -205,11 +206,25 @@ def test_without_groups_later_events_overtake_and_the_replay_knows_them():
     assert (shop.started(), shop.waiting_bytes()) == ([later, first], 0)
 
 
+def test_a_full_backlog_refuses_senders_until_it_is_replayed(monkeypatch):
+    monkeypatch.setattr(publishing, "MAX_BACKLOG_BYTES", 5_000)
+    monkeypatch.setattr(kept_events, "MAX_BACKLOG_BYTES", 5_000)
+    shop, events = Shop(), []
+    shop.pause()
+    for _ in range(7):
+        events.append(shop.order())
+        shop.lead()
+    assert events == [*shop.kept(), None, None]
+    shop.pause(False)
+    assert shop.settle() == events[:5]
+    assert shop.order() is not None
+
+
 @pytest.mark.parametrize("is_paused", [True, False])
-def test_a_full_backlog_drops_kept_events_but_never_held_ones(monkeypatch, is_paused):
+def test_the_previous_release_drops_kept_events_but_never_held_ones(monkeypatch, is_paused):
     monkeypatch.setattr(kept_events, "MAX_BACKLOG_BYTES", 5_000)
     monkeypatch.setattr(publishing, "MAX_WAITING_BYTES", 2_500)
-    shop, events = Shop(), []
+    shop, events = Shop(version=OLDEST_APPLIED if is_paused else None), []
     shop.pause(is_paused)
     for _ in range(10):
         events.append(shop.order())

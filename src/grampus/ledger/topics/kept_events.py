@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from grampus.ledger import meta_rows
+from grampus.ledger.apply_versions import REFUSED_EVENTS_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.rows import event_rows
 from grampus.ledger.runs.apply.rows.event_rows import (
@@ -20,11 +23,9 @@ from grampus.ledger.runs.apply.workflows.schedules import Outcome
 from grampus.ledger.runs.events import EventsReady
 from grampus.ledger.topics.commands import MAX_SETTLED, SettleEvents
 from grampus.ledger.topics.events import TopicEventTaken
-from grampus.ledger.topics.publishing import release_event
+from grampus.ledger.topics.previous_release import make_room
+from grampus.ledger.topics.publishing import MAX_BACKLOG_BYTES, release_event
 
-#: The limit for a schedule's kept events, and for its held ones. Beyond it, the oldest kept ones
-#: are dropped, while held ones go on counting towards the limit that refuses senders.
-MAX_BACKLOG_BYTES = 32 * 1024 * 1024
 _KEPT = """
 SELECT event FROM event_start INDEXED BY event_start_kept
 WHERE schedule = ? AND stage = 'kept' AND event BETWEEN ? AND ? ORDER BY event LIMIT ?
@@ -43,23 +44,10 @@ def set_aside(tx: RunTransaction, at: int, schedule: str, event: int, outcome: O
     is_charged = stage is Stage.HELD and backlog_size(tx, schedule, stage) >= MAX_BACKLOG_BYTES
     event_rows.set_aside(tx.db, outcome.kind, outcome.reason, at, is_charged, schedule, event)
     set_stage(tx, schedule, event, stage)
-    if stage is Stage.KEPT:
-        _make_room(tx, at, schedule)
-
-
-def _make_room(tx: RunTransaction, at: int, schedule: str) -> None:
-    why = (
-        f"dropped without a run, because the kept events exceed {MAX_BACKLOG_BYTES >> 20} MiB. To"
-        f" run the others: grampus schedule replay {schedule}"
-    )
-    oldest = 0
-    for _ in range(MAX_SETTLED):
-        if backlog_size(tx, schedule, Stage.KEPT) <= MAX_BACKLOG_BYTES:
-            break
-        oldest = tx.db.value(_KEPT, (schedule, 0, tx.batch.revision, 1))
-        _drop(tx, at, schedule, oldest, Outcome("failed", why))
-    if oldest:
-        _alert(tx, at, schedule, oldest)
+    if stage is Stage.KEPT and tx.version < REFUSED_EVENTS_VERSION:
+        drop = partial(_drop, tx, at, schedule)
+        if last := make_room(tx, schedule, MAX_BACKLOG_BYTES, MAX_SETTLED, drop):
+            _alert(tx, at, schedule, last)
 
 
 def settle_events(tx: RunTransaction, command: SettleEvents) -> list[int] | Refusal:

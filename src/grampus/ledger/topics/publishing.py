@@ -14,17 +14,21 @@ from msgspec.structs import replace
 from grampus.domain.schedules.event_schedule import HOOK_TOPICS
 from grampus.domain.schedules.schedule_names import name_range, schedules_of, workflow_of
 from grampus.ledger import meta_rows
+from grampus.ledger.apply_versions import REFUSED_EVENTS_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.datasets.trial_effects import event_id, forget_effect, record_cause
 from grampus.ledger.runs.apply.datasets.trials import find_written, trial_of_actor
 from grampus.ledger.runs.apply.rows import event_rows
-from grampus.ledger.runs.apply.rows.event_rows import EVENT_OVERHEAD
+from grampus.ledger.runs.apply.rows.event_rows import EVENT_OVERHEAD, Stage, backlog_size
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.topics.commands import PublishEvent
 from grampus.ledger.topics.events import TopicEventPublished
 
 #: Maximum size in bytes of all events that wait for their runs. Each counts EVENT_OVERHEAD more.
 MAX_WAITING_BYTES = 32 * 1024 * 1024
+#: The limit for a schedule's kept events, and for its held ones. Beyond it, kept ones refuse the
+#: senders of their topic, and held ones go on counting towards MAX_WAITING_BYTES.
+MAX_BACKLOG_BYTES = 32 * 1024 * 1024
 #: How long keys of events are stored in ms, and how many at most.
 KEY_LIFE_MS, MAX_KEYS = 86_400_000, 100_000
 #: Maximum number of old keys that one command deletes. It is more than the command adds.
@@ -48,6 +52,15 @@ def publish_event(tx: RunTransaction, command: PublishEvent) -> tuple[int, bool]
         )
         if known is not None and not _is_expired(known[1], command.at):
             return known[0], False
+    if tx.version >= REFUSED_EVENTS_VERSION:
+        for name in schedules:
+            if backlog_size(tx, name, Stage.KEPT) >= MAX_BACKLOG_BYTES:
+                return Refusal(
+                    "too-many",
+                    f"{name} keeps events of {MAX_BACKLOG_BYTES >> 20} MiB for a replay, which is"
+                    f" the limit: send this one again after `grampus schedule replay {name}` or"
+                    " `discard`",
+                )
     if schedules and _count_bytes(tx, len(command.data) + EVENT_OVERHEAD) > MAX_WAITING_BYTES:
         _count_bytes(tx, -len(command.data) - EVENT_OVERHEAD)
         return Refusal(
