@@ -452,7 +452,7 @@ async def test_the_gateway_keeps_the_last_requests_that_can_be_replayed() -> Non
             (f"POST {MODEL}", b"b"),
             (f"POST {MODEL}", b"a"),
             (f"PUT {MODEL}", b"put"),
-            (f"POST {MODEL}\nGrampus-Revision: 1", b"replayed"),
+            (f"POST {MODEL}\nGrampus-Revision: 1\nGrampus-Preflight: true", b"replayed"),
             (f"POST {MODEL.replace('infer', 'infer?key=1')}", b"query"),
             (f"POST {MODEL}", bytes(MAX_BODY_BYTES + 1)),
         ]:

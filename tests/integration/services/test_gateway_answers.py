@@ -98,7 +98,7 @@ async def test_answers_to_callers_who_name_a_version_are_counted_apart():
         for request in (first, second, f"{first}\nGrampus-Revision: 1"):
             await ground.ask(request, b"abc")
         live = counts_of(ground, 1)
-        assert (live.non_finite, live.named) == (0, {0: 0, 1: 0, 2: 1, 3: 0})
+        assert (live.non_finite, live.named) == (0, {0: 0, 1: 0, 2: 2, 3: 0})
         assert counts_of(ground, 2).named == {}
 
 

@@ -49,7 +49,7 @@ async def test_only_the_answers_to_callers_are_recorded(tmp_path, form):
         asked = INFER.replace("infer", "infer?key=secret") + "\nX-Key: secret\nX-Request-Id: a"
         await ground.ask(asked, b"abc")
         assert following.requests
-        await ground.ask(f"{INFER}\nGrampus-Revision: 1", b"preflight")
+        await ground.ask(f"{INFER}\nGrampus-Revision: 1\nGrampus-Preflight: true", b"preflight")
         await ground.ask(f"GET /v2/models/delay\n{TOKEN}")
         (x,) = await recorded(ground, tmp_path)
         assert (x.id, x.version, x.request, x.response) == (b"a", "m@1", b"abc", b"live")
@@ -192,7 +192,11 @@ async def test_the_next_gateway_counts_what_a_crash_has_lost(tmp_path, is_taken_
 async def test_a_request_below_v1_is_recorded_however_it_names_its_model(tmp_path, model):
     async with gateway() as ground:
         await serve(ground, tmp_path, says("live", *GOOD), model=1)
-        for header in ("X-Request-Id: caller", "Grampus-Revision: 1"):
+        for header in (
+            "X-Request-Id: caller",
+            "X-Request-Id: named\nGrampus-Revision: 1",
+            "Grampus-Revision: 1\nGrampus-Preflight: true",
+        ):
             asked = f"POST /v1/embeddings\n{TOKEN}\n{header}"
             assert (await ground.ask(asked, b'{"model": "%b"}' % model)).status == 200
-        assert [each.id for each in await recorded(ground, tmp_path)] == [b"caller"]
+        assert [each.id for each in await recorded(ground, tmp_path)] == [b"caller", b"named"]

@@ -80,7 +80,7 @@ class Headers:
         self.request_id = self.whole_id = b""
         #: Only this revision of the service may answer; None if any may.
         self.revision: int | None = None
-        #: True if the client itself has asked for a revision, as preflights and gates do.
+        #: True for a preflight's request to a revision, which isn't recorded.
         self.is_trial = False
         #: True for a request of a preflight, which doesn't count as the service's traffic.
         self.is_preflight = False
@@ -123,7 +123,7 @@ class Headers:
                     self.whole_id = value.strip()
                     self.request_id = self.whole_id[:MAX_ID_BYTES]
                 case b"grampus-revision":
-                    self.revision, self.is_trial = _read_revision(value.strip()), True
+                    self.revision = _read_revision(value.strip())
                 case b"grampus-preflight":
                     self.is_preflight = True
                 case b"upgrade" if upgrades and _is_passed_upgrade(name, value):
@@ -132,6 +132,7 @@ class Headers:
                     if value.strip().lower() != b"chunked":
                         raise BadRequest(501, "the only `Transfer-Encoding` is `chunked`")
                     self.is_chunked = True
+        self.is_trial = self.is_preflight and self.revision is not None
         if hosts > 1:
             raise BadRequest(400, "there are several headers `Host`")
         if not hosts and not is_old:
