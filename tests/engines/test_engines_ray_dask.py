@@ -69,10 +69,11 @@ def test_with_one_node_tune_saves_in_the_tasks_folder_if_files_lists_it(site, cl
     assert "checkpoint_000000/rank" in site.cli("run", "files", run).stdout
 
 
-def test_trials_that_fail_for_a_local_storage_path_give_a_warning(site, client):
+def test_trials_that_fail_for_a_local_storage_path_fail_the_task(site, client):
     call = {"call": "ray_dask:tune_on_each_node", "args": {"storage_path": "/tmp/trials"}}
-    (warning,) = finish(client, site.start(client, "ray", python=call))
-    assert "can't reach /tmp/trials" in warning
+    ended = client.wait(site.start(client, "ray", python=call), timeout=600)
+    assert ended.state == "FAILED"
+    assert "can't reach /tmp/trials" in ended.reason
 
 
 def test_a_lost_helper_cannot_take_the_readers_of_parquet_footers_with_it(site, client):

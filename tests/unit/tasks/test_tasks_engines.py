@@ -18,12 +18,13 @@ from grampus.domain.workbench import InterpreterSetup, own_workflow
 from grampus.domain.workflow import Resources, Shell, Task
 from grampus.errors import InvalidInput
 from grampus.sdk.loading import note_workflow
-from grampus.tasks.engines import attempt, daemons, helper_mlflow, link, ray, spark
+from grampus.tasks.engines import attempt, daemons, helper_mlflow, link, ray, ray_calls, spark
 from grampus.tasks.engines.helper_port import HelperPort
 from grampus.tasks.engines.keys import make_certificate, tls_context, write_key
 from grampus.tasks.engines.member import LOOPBACK, Member, Place, Program, listen, require_package
 from grampus.tasks.engines.roll_call import RollCall
 from grampus.tasks.engines.sftp_packets import PacketCounter
+from grampus.tasks.engines.supervisor import Supervisor
 from grampus.tasks.failure import TaskFailure
 from tests.support.waiting import PATIENCE, until
 
@@ -251,3 +252,14 @@ def test_a_server_that_reads_ahead_gets_only_a_small_backlog():
             assert backlog < 140
             server.sendall(packet(1) * backlog)
             answered += backlog
+
+
+def test_a_trial_that_cannot_reach_its_storage_fails_the_task_on_member_0(tmp_path, monkeypatch):
+    helper, head = Mock(loss_file=tmp_path / "loss"), Mock()
+    monkeypatch.setenv(ray_calls.LOSS_VARIABLE, str(helper.loss_file))
+    assert Supervisor._read_loss(Mock(_member=helper)) == ""
+    with pytest.raises(RuntimeError):
+        ray_calls._check_storage(Mock(side_effect=RuntimeError), Mock(storage_fs_path="/trials"))
+    status = link.Status(loss=Supervisor._read_loss(Mock(_member=helper)))
+    Supervisor._report_losses_of_helpers(head, Mock(statuses={1: link.Status(), 2: status}))
+    assert "can't reach /trials" in head._report_loss.call_args.args[0]

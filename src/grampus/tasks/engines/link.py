@@ -61,6 +61,8 @@ class Status(Struct, frozen=True):
     is_guarded: bool = True
     #: In the last status: see `Program.find_leftover`.
     leftover: str = ""
+    #: The text in its `Member.loss_file`.
+    loss: str = ""
 
 
 class Order(Struct, frozen=True):

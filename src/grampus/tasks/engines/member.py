@@ -8,6 +8,7 @@ import socket
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from importlib import metadata
+from pathlib import Path
 from typing import NamedTuple, Protocol, cast
 
 from msgspec import Struct
@@ -104,6 +105,11 @@ class Member(Struct, frozen=True, kw_only=True):
     def key_file(self) -> str:
         """It has the certificate too."""
         return f"{self.place.scratch}/key.pem"
+
+    @property
+    def loss_file(self) -> Path:
+        """A helper's executors write here why the task has to fail."""
+        return Path(self.place.scratch, "loss")
 
 
 class Started(Struct, frozen=True):

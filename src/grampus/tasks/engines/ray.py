@@ -16,7 +16,7 @@ from grampus.system.portable import IS_LINUX
 from grampus.system.started_python import started_python
 from grampus.tasks.engines.adapting import FOLDER_VARIABLE, adapt_calls
 from grampus.tasks.engines.member import LOOPBACK, Member, Program, free_port, require_package
-from grampus.tasks.engines.ray_calls import JOBS_VARIABLE, RESULTS_VARIABLE
+from grampus.tasks.engines.ray_calls import JOBS_VARIABLE, LOSS_VARIABLE, RESULTS_VARIABLE
 
 #: The object store's part of the executors' memory, as in Ray's own default.
 _STORE_SHARE = 0.3
@@ -64,6 +64,7 @@ def configure(member: Member) -> dict[str, str]:
         "RAY_AUTH_TOKEN": member.secret,
         "RAY_TMPDIR": _short_scratch(member),
         FOLDER_VARIABLE: folder,
+        LOSS_VARIABLE: str(member.loss_file),
         JOBS_VARIABLE: f"http://{LOOPBACK}:{_api_port()}" if member.dashboard_port else "",
         RESULTS_VARIABLE: f"{folder}/ray_results" if _saves_in_folder(member) else "",
     }

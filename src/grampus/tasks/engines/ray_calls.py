@@ -17,6 +17,8 @@ from grampus.tasks.reports.run_warnings import warn
 JOBS_VARIABLE = "_GRAMPUS_RAY_JOBS"
 #: Where checkpoints go by default, or "" for Ray's own choice.
 RESULTS_VARIABLE = "_GRAMPUS_RAY_RESULTS"
+#: The file in which an executor says why the task has to fail (`Member.loss_file`).
+LOSS_VARIABLE = "_GRAMPUS_RAY_LOSS"
 _SETUP_HOOK = "worker_process_setup_hook"
 _FOOTER_READER = "ray.data._internal.datasource_v2.formats.parquet.footer_reader"
 _SIZES = ("num_cpus", "num_gpus", "object_store_memory")
@@ -56,11 +58,13 @@ def _check_storage(check: Callable[[Any], None], context: Any) -> None:
     try:
         check(context)
     except RuntimeError:
-        warn(
-            f"trials on other members can't reach {context.storage_fs_path}, so they fail, and Tune"
-            " chooses among the rest. Remove `storage_path`, or set it to a bucket or to an"
-            " absolute path in the task's folder"
-        )
+        # Only member 0 can fail the task, so the helper passes this on.
+        with suppress(KeyError, OSError), open(os.environ[LOSS_VARIABLE], "w") as file:
+            file.write(
+                f"trials can't reach {context.storage_fs_path}, so they have failed, and Tune has"
+                " chosen among the rest. Remove `storage_path`, or set it to a bucket or to an"
+                " absolute path in the task's folder"
+            )
         raise
 
 

@@ -110,6 +110,7 @@ class Supervisor:
         cleanup.callback(daemons.kill)
         cleanup.callback(self._report_stray_files, port)
         cleanup.callback(self._report_leftovers, daemons, port)
+        cleanup.callback(self._report_losses_of_helpers, port)
         reported: dict[int, str] = {}
         cleanup.callback(self._warn_of_last_losses, port, reported)
         cleanup.callback(port.dismiss)
@@ -191,6 +192,18 @@ class Supervisor:
                 " driver. Write scratch files to a temporary directory"
             )
 
+    def _report_losses_of_helpers(self, port: HelperPort) -> None:
+        for rank, status in sorted(port.statuses.copy().items()):
+            if status.loss:
+                self._report_loss(f"on {self._name(rank)}, {status.loss}")
+                return
+
+    def _read_loss(self) -> str:
+        try:
+            return self._member.loss_file.read_text(errors="replace")[:_MAX_ERROR_CHARS]
+        except OSError:
+            return ""
+
     def _report_loss(self, text: str) -> None:
         """In the Workbench, no result depends on it yet, and the user is there to see it."""
         (warn if self._member.is_interactive else report_loss)(text)
@@ -242,7 +255,7 @@ class Supervisor:
             order = _exchange(peer, replace(status, stray_file=folder.find_stray_file()))
             self._pause(0)
             if order.step == "stop":
-                status = replace(status, leftover=daemons.find_leftover())
+                status = replace(status, leftover=daemons.find_leftover(), loss=self._read_loss())
                 _exchange(peer, replace(status, stray_file=folder.find_stray_file(is_last=True)))
                 return
             folder.check()

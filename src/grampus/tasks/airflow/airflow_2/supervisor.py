@@ -121,13 +121,8 @@ class Supervisor:
             # Subqueries come first, because the statement itself may be tried while it is loaded.
             for need in needs[1:]:
                 self._load(connection, self._within(need, needs[0]), None)
-            try:
-                is_enough = wanted and partial(_has_rows, connection, statement, wanted)
-                self._load(connection, needs[0], is_enough or None)
-            except history.TooMuch as error:
-                if not wanted:
-                    raise
-                self._warn_once(f"{error}. It saw only the latest ones")
+            is_enough = wanted and partial(_has_rows, connection, statement, wanted)
+            self._load(connection, needs[0], is_enough or None)
             if of_assets:
                 asset_rows.load(connection, statement, self._assets)
 
