@@ -9,7 +9,7 @@ import pytest
 
 from grampus.domain.airflow.facts import IMPORTS_VARIABLE
 from grampus.domain.airflow.own_sections import SECTIONS_VARIABLE, add_sections
-from grampus.domain.airflow.versions import DEFAULT_REQUIREMENTS, LIMITS_OF_2
+from grampus.domain.airflow.versions import DEFAULT_REQUIREMENTS, LIMITS_OF_2, PANDAS_OF_2
 from grampus.errors import InvalidInput
 from grampus.sdk.deploying.airflow.config import read_config
 from grampus.sdk.deploying.airflow.file import (
@@ -101,7 +101,26 @@ def test_airflow_is_added_unless_its_version_is_chosen(tmp_path, line, gets_defa
 )
 def test_unpinned_files_for_airflow_2_get_airflow_2(tmp_path, given, added):
     requires, settings = install(tmp_path, {}, requires=(given,))
-    assert (set(requires), settings["constraint-dependencies"]) == ({given, added}, [*LIMITS_OF_2])
+    assert (set(requires), settings["constraint-dependencies"]) == (
+        {given, added},
+        [*LIMITS_OF_2, PANDAS_OF_2],
+    )
+
+
+@pytest.mark.parametrize(
+    ("given", "is_limited"),
+    [
+        ("pandas", True),
+        ("pandas>=1.5", True),
+        ("numpy==1.24.4", True),
+        ("pandas==1.5.3", False),
+        ("pandas>=2.2", False),
+        ("NumPy>=2", False),
+    ],
+)
+def test_airflow_2_gets_its_pandas_unless_the_project_rules_that_out(tmp_path, given, is_limited):
+    _, settings = install(tmp_path, {}, requires=(given,))
+    assert (PANDAS_OF_2 in settings["constraint-dependencies"]) == is_limited
 
 
 @pytest.mark.parametrize("version", ["==2.10.5", "[http]~=2.9", "<3", "==2.9.*", "<=2.11"])
@@ -182,7 +201,12 @@ def test_constraints_apply_and_yield_to_own_pins(tmp_path, line, name, field):
     files = {"requirements.txt": f"{line}\nb==2", name: "apache-airflow==2.9.3\na==1b0\nb==1"}
     lines, uv = install(tmp_path, files, constraints=field)
     assert lines == ["apache-airflow==2.9.3", "b==2"]
-    assert uv["constraint-dependencies"] == ["a==1b0", "apache-airflow==2.9.3", "cryptography<51"]
+    assert uv["constraint-dependencies"] == [
+        "a==1b0",
+        "apache-airflow==2.9.3",
+        *LIMITS_OF_2,
+        PANDAS_OF_2,
+    ]
 
 
 def test_constraints_that_nobody_names_are_never_guessed(tmp_path):
@@ -201,7 +225,7 @@ def test_the_url_of_airflows_constraints_chooses_its_version(tmp_path, monkeypat
     lines, uv = install(tmp_path, {"requirements.txt": line})
     assert (lines, uv["constraint-dependencies"]) == (
         ["apache-airflow==2.10.1"],
-        ["cryptography==52"],
+        ["cryptography==52", PANDAS_OF_2],
     )
     with pytest.raises(InvalidInput, match=r"answered 404\. Save the file"):
         install(tmp_path, {"requirements.txt": line.replace("3.11", "3.1")})

@@ -11,6 +11,10 @@ DEFAULT_REQUIREMENTS = {2: "apache-airflow~=2.10.5", 3: "apache-airflow~=3.3.2"}
 NEWEST_PYTHON = {"2.9": (3, 12), "2.10": (3, 12), "2.11": (3, 12), "3.1": (3, 13)}
 #: Airflow 2 sets no upper bound on these libraries, and fails with their newer releases.
 LIMITS_OF_2 = ("cryptography<51",)
+#: A newer pandas takes the SQLAlchemy of Airflow 2 for a plain connection, and `to_sql` fails.
+PANDAS_OF_2 = "pandas<2.2,>=2.1.2"
+#: The limit only applies if the project allows these versions, which fit each other.
+WITH_PANDAS_OF_2 = {"pandas": "2.1.4", "numpy": "1.26.4"}
 #: The file in a bundle that has the pins, the constraints and the minor version of Airflow.
 GENERATED = ".airflow/pyproject.toml"
 #: For each older version that can be captured, the nearest one that works.

@@ -22,6 +22,8 @@ from grampus.domain.airflow.versions import (
     GENERATED,
     LIMITS_OF_2,
     NEWEST_PYTHON,
+    PANDAS_OF_2,
+    WITH_PANDAS_OF_2,
     minor_of,
     why_unsupported,
 )
@@ -86,7 +88,19 @@ def packages_of(file: AirflowFile, root: Path, notes: list[Problem]) -> Packages
     if version.startswith("2."):
         pinned = {each.name for each in _wanted(lines) + _limits(lines) if _exact(each.specifier)}
         lines += [f"{CONSTRAINT} {line}" for line in LIMITS_OF_2 if _name(line) not in pinned]
+        if "pandas" not in pinned and _allows_old_pandas(_wanted(lines) + _limits(lines)):
+            lines.append(f"{CONSTRAINT} {PANDAS_OF_2}")
     return _split(lines, minor_of(version), file.python_version)
+
+
+def _allows_old_pandas(wanted: list[Requirement]) -> bool:
+    """An exact pin of NumPy 1 fits too."""
+    named = (each for each in wanted if each.name.lower() in WITH_PANDAS_OF_2)
+    return all(
+        WITH_PANDAS_OF_2[each.name.lower()] in each.specifier
+        or _exact(each.specifier).startswith("1.")
+        for each in named
+    )
 
 
 def pinning_advice(root: Path, written_for: int) -> str:
