@@ -17,7 +17,7 @@ from contextlib import contextmanager, nullcontext, suppress
 from queue import Queue
 from typing import Any
 
-from grampus.errors import NoQuorum, NotLeader, Overloaded, ServerUnreachable
+from grampus.errors import NoQuorum, NotLeader, Overloaded, ServerUnreachable, UsageError
 from grampus.http_client.transport import Transport
 from grampus.rpc.wire.command_stream import (
     FRAME_BYTES,
@@ -34,6 +34,13 @@ PATIENCE_S = 30.0
 #: After so many seconds without a byte, the stream moves to another server.
 SILENCE_S = 6.0
 _CONNECT_S, _HANG_UP_S, _RETRY_S = 15.0, 2.0, 0.5
+#: So many connections that are closed before the first answer are no accident.
+MAX_UNANSWERED = 3
+_PARSED = (
+    "the connection to the command is closed as soon as it is used. This happens if a proxy before"
+    " the API parses WebSocket frames. Let it copy the bytes unchanged, as nginx does, or connect"
+    " to a server directly with --server"
+)
 _PASSING = ServerUnreachable, NotLeader, NoQuorum, Overloaded
 
 
@@ -61,6 +68,8 @@ class RemoteCommand:
         #: The exit code, or what has ended one of the threads.
         self._outcome: int | Exception | None = None
         self._answered_at = time.monotonic()
+        #: How many connections were closed before the first answer; None after that.
+        self._unanswered: int | None = 0
 
     def run(self, task: str, command: list[str], first_input: bytes = b"") -> int:
         """Returns the exit code. The command is hung up on if this ends in any other way."""
@@ -108,9 +117,14 @@ class RemoteCommand:
         if stream.wait([self._bell.fileno()]):
             self._bell.recv(4096)
         while stream.inbox:
+            self._unanswered = None
             self._output.put(stream.inbox.popleft())
         if stream.is_answered:
-            self._answered_at = time.monotonic()
+            self._answered_at, self._unanswered = time.monotonic(), None
+        elif self._unanswered is not None and not stream.is_connected:
+            self._unanswered += 1
+            if self._unanswered == MAX_UNANSWERED:
+                raise UsageError(_PARSED)
         if stream.silence > SILENCE_S:
             stream.detach()
         if stream.is_connected:
