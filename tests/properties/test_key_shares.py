@@ -169,8 +169,12 @@ key = st.tuples(
 def test_no_prefix_hides_the_team_of_a_key(patterns: list[str], parts: tuple[str, ...]) -> None:
     teams = teams_of(Grant(Role.AUTHOR, each) for each in patterns)
     key, name = "".join(parts).encode(), parts[1]
-    is_covered = any(covers(each, name) for each in patterns if each != "*")
+
+    def has_name(pattern: str) -> bool:
+        return covers(pattern, name) or pattern == f"{name}_*"
+
+    is_covered = any(has_name(each) for each in patterns if each != "*")
     assert name_of_key(key).text == name
     assert is_of_team(teams, name) is is_covered
     for end in range(len(key) + 1):
-        assert any(covers(each, name) for each in team_names_below(teams, key[:end])) is is_covered
+        assert any(map(has_name, team_names_below(teams, key[:end]))) is is_covered

@@ -45,11 +45,12 @@ def test_every_route_refuses_another_teams_name_and_names_the_grant(tmp_path: Pa
         task = await begin_task(node, await max.start("ml_fit"))
         for caller in (max, task):
             session = (await caller.do("POST", "/sessions", {"name": "s"}))["session"]
-            for name in ("ml_cache", "common"):
+            for name in ("ml_cache", "ml", "common"):
                 for method, path, body in requests_for(name, session):
                     await caller.do(method, path, body)
             for method, path, body in [
                 *requests_for("etl_config", session),
+                *requests_for("etl", session),
                 ("POST", "/locks:break", {"name": "etl_config", "token": 1}),
                 ("GET", "/kv?prefix=/etl_&watch=true", None),
                 ("DELETE", "/kv?prefix=/e", None),
@@ -59,6 +60,8 @@ def test_every_route_refuses_another_teams_name_and_names_the_grant(tmp_path: Pa
                 refusal = problem_of(await caller.send(method, path, body), 403, "forbidden")
                 assert "for etl_*" in refusal["detail"], (method, path)
         await anna.do("PUT", "/kv//etl_config/dsn", b"1")
+        await anna.do("PUT", "/kv//etl/dsn", b"1")
+        await max.do("PUT", "/kv//etl2/dsn", b"1")
 
     play(tmp_path, scenario)
 

@@ -14,8 +14,8 @@ from grampus.api.rights.rights import Rights
 from grampus.cluster.client_side.messages import View
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.domain.access.caller import CallerKind, explain_refusal
-from grampus.domain.access.key_teams import is_of_team, name_of_key, team_names_below
-from grampus.domain.access.roles import EVERYTHING, Role, covers
+from grampus.domain.access.key_teams import is_of_team, name_of_key, team_names_below, team_of
+from grampus.domain.access.roles import EVERYTHING, Role
 from grampus.domain.access.shares import describe_account
 from grampus.domain.cluster.key_names import LOCKS, OF_GRAMPUS, RESERVED
 from grampus.domain.service import SERVICE_KEYS
@@ -153,16 +153,27 @@ def find_closed_name(rights: Rights, key: bytes, is_prefix: bool = False) -> str
         return ""
     if is_prefix:
         names = team_names_below(caller.teams, key)
-        return next((each for each in names if not caller.may(_common_role(rights), each)), "")
+        return next((each for each in names if not _may_use(rights, each)), "")
     name = name_of_key(key).text
-    is_closed = not caller.may(_common_role(rights), name) and is_of_team(caller.teams, name)
+    is_closed = not _may_use(rights, name) and is_of_team(caller.teams, name)
     return name if is_closed else ""
+
+
+def _may_use(rights: Rights, name: str) -> bool:
+    """A role on `etl_*` also counts for the name `etl`, and so does its reservation."""
+    caller, role, team = rights.caller, _common_role(rights), f"{name}_*"
+    if team in caller.barred:
+        return False
+    return caller.may(role, name) or (
+        not caller.is_barred(name)
+        and any(each.pattern == team and each.role.includes(role) for each in caller.grants)
+    )
 
 
 def _check_team(rights: Rights, key: bytes, is_prefix: bool) -> None:
     """The message has only the name, because the caller may not know the rest of the key."""
     if name := find_closed_name(rights, key, is_prefix):
-        team = next(each for each in rights.caller.teams if covers(each, name))
+        team = team_of(rights.caller.teams, name)
         missing = explain_refusal(rights.caller, _common_role(rights), team)
         raise Forbidden(f"the keys and locks of {name[:100]} belong to the team {team}: {missing}")
 

@@ -2,7 +2,8 @@
 
 Rule: a key's first segment is a name, as a workflow's is. For a lock, an election or a
 registration, it is the segment after `/locks/` or `/members/`. A team is a pattern other than `*`
-on which somebody is an author. A name that no team covers is shared.
+on which somebody is an author. It has the names that it covers and, as with folders of notes,
+`etl_*` also has `etl`. A name of no team is shared.
 """
 
 from __future__ import annotations
@@ -39,8 +40,15 @@ def teams_of(grants: Iterable[Grant]) -> tuple[str, ...]:
 
 
 def is_of_team(teams: tuple[str, ...], name: str) -> bool:
-    place = bisect_right(teams, name, key=_stem)
-    return place > 0 and covers(teams[place - 1], name)
+    return bool(team_of(teams, name))
+
+
+def team_of(teams: tuple[str, ...], name: str) -> str:
+    """Returns a team that has a name, or ""."""
+    if (place := bisect_right(teams, name, key=_stem)) and covers(teams[place - 1], name):
+        return teams[place - 1]
+    place = bisect_right(teams, f"{name}_", key=_stem)
+    return teams[place - 1] if place and teams[place - 1] == f"{name}_*" else ""
 
 
 def team_names_below(teams: tuple[str, ...], prefix: bytes) -> list[str]:
