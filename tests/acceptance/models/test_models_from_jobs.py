@@ -158,7 +158,7 @@ def test_a_viewer_does_not_get_the_code_of_a_job_through_a_model(ground, tmp_pat
     """This is the last test, because it adds a user."""
     (tmp_path / "train.py").write_text(QUICK)
     (tmp_path / "prep.py").write_text("class Step: pass")
-    run = submit(ground, tmp_path, "--", "python", "train.py")
+    run = submit(ground, tmp_path, "--files", "m.pkl", "--", "python", "train.py")
     with ground.client() as client:
         client.users.add("ann", "viewer", "*", login=False)
         client.users.grant("ann", "author", "ann_*")

@@ -66,7 +66,9 @@ async def list_files(
 ) -> Response:
     archives = await _find_for(request, shared.backend, run, task, attempt)
     hashes = list(archives.hashes.values())
-    subject = hashes[0] if len(hashes) == 1 else f"{run}.{task}.{archives.attempt}"
+    # A hash alone doesn't say which files a job has named.
+    is_plain = len(hashes) == 1 and (archives.is_for_author or archives.named is None)
+    subject = hashes[0] if is_plain else f"{run}.{task}.{archives.attempt}"
     base = sign_archive(shared, subject + (_OF_AUTHOR if archives.is_for_author else ""))
     return await offload_response(request, partial(_list, shared.backend, archives, base))
 
@@ -130,8 +132,9 @@ def add_pages(app: FastAPI) -> None:
         signed = read_page_token(shared, _KIND, request.path_params["token"])
         subject, name = signed.removesuffix(_OF_AUTHOR), request.path_params["name"]
         if "." in subject:
-            run, gang, attempt = subject.rsplit(".", 2)
-            archives = await _find(shared.backend, run, gang, int(attempt))
+            run, _, rest = subject.partition(".")
+            task, _, attempt = rest.rpartition(".")  # An element has a dot in its name.
+            archives = await _find(shared.backend, run, task, int(attempt))
         else:
             archives = Archives("", 0, {"": subject}, [], "")
         archives = archives._replace(is_for_author=signed != subject)

@@ -10,7 +10,9 @@ from grampus.api.backend import BlobStore
 from grampus.api.routes.runs.archive_index import index_of
 from grampus.domain.access.caller import Caller
 from grampus.domain.access.roles import Role
+from grampus.domain.training.file_patterns import is_selected
 from grampus.domain.training.gang_files import UNMATCHED, join_files, unmatched_by_all
+from grampus.domain.training.job_files import max_kept
 from grampus.domain.training.unlisted_files import UNLISTED
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.work.member_files import read_member_files
@@ -29,6 +31,8 @@ class Archives(NamedTuple):
     loss: str
     #: Whether the caller gets their unlisted files too.
     is_for_author: bool = False
+    #: For a job, which keeps files without being asked: the patterns of those that others get.
+    named: tuple[str, ...] | None = None
 
 
 class KeptFile(NamedTuple):
@@ -59,19 +63,34 @@ def find_archives(queries: RunQueries, run: str, task: str, attempt: int | None)
     texts = [each.left_out for each in (own, *members.kept.values()) if each]
     lines = (line for text in texts for line in text.splitlines() if not line.endswith(UNMATCHED))
     left_out = [*unmatched_by_all(texts), *dict.fromkeys(lines)]
-    return Archives(run, number, hashes | members.archives, left_out, members.loss or members.doubt)
+    loss, named = members.loss or members.doubt, _named_by_job(queries, run, task)
+    return Archives(run, number, hashes | members.archives, left_out, loss, named=named)
+
+
+def _named_by_job(queries: RunQueries, run: str, task: str) -> tuple[str, ...] | None:
+    inputs = queries.run_inputs(run)
+    graph = inputs and queries.graph(*inputs[:2])
+    if not graph or (index := graph.find(task.partition(".")[0])) is None:
+        return None
+    declared = graph.task(index)
+    return tuple(declared.files) if max_kept(declared.env) else None
 
 
 async def list_archives(blobs: BlobStore, archives: Archives) -> Listing:
-    key = archives.run, archives.is_for_author, *archives.hashes.items()
+    key = archives.run, archives.is_for_author, archives.named, *archives.hashes.items()
     if key in _listings:
         return _listings[key]
     indexes = {}
     for member, hash in archives.hashes.items():
         with await blobs.open_file(hash) as file:
             indexes[member] = await asyncio.to_thread(index_of, hash, file)
+    named = None if archives.is_for_author else archives.named
     listed = {
-        member: {path: entry for path, entry in index.items() if not path.startswith(UNLISTED)}
+        member: {
+            path: entry
+            for path, entry in index.items()
+            if not path.startswith(UNLISTED) and (named is None or is_selected(named, path))
+        }
         for member, index in indexes.items()
     }
     joined = await asyncio.to_thread(join_files, listed)

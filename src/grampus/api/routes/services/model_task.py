@@ -70,7 +70,10 @@ async def write_task(backend: Backend, task: ModelTask, folder: Path) -> None:
             setup = replace(setup, obstacle=NOT_AN_AUTHOR)
         elif invocation.bundle is not None:
             await _write(folder / "code.zip", backend.blobs.open(invocation.bundle))
-    kept = {} if found.kept is None else await offload(backend, _list_kept, backend, found.kept)
+    archives = found.kept
+    if archives and (caller.workflow == found.workflow or caller.may(Role.AUTHOR, found.workflow)):
+        archives = archives._replace(named=None)
+    kept = {} if archives is None else await offload(backend, _list_kept, backend, archives)
     for name in _likely_needed(kept):
         with await backend.blobs.open_file(kept[name].archive) as archive:
             pieces = read_archive(backend.blobs, archive, kept[name].entry)
