@@ -16,6 +16,9 @@ from grampus.domain.workflow import Notebook, Python, Shell, Task
 SPARK_SERVER = "grampus.spark:serve"
 #: Name of the Spark service that notes use.
 DEFAULT_SPARK = "spark"
+#: The name under which a task with `spark` gets the token of its service among its secrets. The
+#: token outlasts the attempt, so it must not get into results and kept files either.
+SPARK_SECRET = "secrets.grampus spark"
 #: Variable with the path of a file that contains `SPARK_REMOTE` while this service runs on the
 #: worker. Kernels that started before the service read the file.
 SPARK_FILE = "GRAMPUS_SPARK_FILE"

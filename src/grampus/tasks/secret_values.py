@@ -41,7 +41,7 @@ class SecretValues(Struct, frozen=True):
         return {
             name.removeprefix("secrets."): value
             for name, value in self.values.items()
-            if name.startswith("secrets.")
+            if name.startswith("secrets.") and " " not in name  # Those are Grampus's own.
         }
 
 

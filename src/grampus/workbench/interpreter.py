@@ -244,8 +244,7 @@ class InterpreterServer(ServerApp):
         self.packages.attach(kernels.replace_process, lambda: manager.execution_state == "busy")
         self.packages.begin()
         PageConnection.gate.conditions.append(self.packages.before_cell)
-        if masks := cell_masks(read_offered()):
-            PageConnection.masks = MaskedMessages(masks, manager.session.sign)
+        PageConnection.masks = MaskedMessages(cell_masks(read_offered()), manager.session.sign)
         has_died = asyncio.Event()
         kills = OomKills()
         manager.add_restart_callback(lambda: _on_crash(manager, kills))

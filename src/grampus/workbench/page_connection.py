@@ -195,7 +195,7 @@ class PageConnection(ZMQChannelsWebsocketConnection):
     pages: ClassVar[dict[str, Page]] = {}
     #: Type and content of a message that each newly opened page gets, or None.
     greeting: ClassVar[tuple[str, dict[str, object]] | None] = None
-    #: None if the cells have no secrets.
+    #: None until the kernel has started.
     masks: ClassVar[MaskedMessages | None] = None
     #: Set when the first published message of the present kernel process has arrived.
     has_published: ClassVar[asyncio.Event] = asyncio.Event()

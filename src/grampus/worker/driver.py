@@ -151,6 +151,7 @@ class Worker:
         )  # fmt: skip
         self._staged = workspace.staged
         workspace.mlflow.find = self._staged.get
+        workspace.logs.credentials_of = self._staged.credentials_of
         # A task would wait forever for the worker that has its checkpoint.
         keeps_checkpoints = offer.checkpoint_dir is not None or not ephemeral
         self._folder_check = FolderCheck(folder, workspace.areas.common.preparation.write_error)

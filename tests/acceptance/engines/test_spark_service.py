@@ -26,7 +26,7 @@ PATIENCE = 240
 ADDRESS = """
 workflow: address
 tasks:
-  tell: {shell: 'echo "remote=$SPARK_REMOTE" >> $GRAMPUS_OUTPUT', spark: spark}
+  tell: {shell: 'echo "$SPARK_REMOTE" > FILE', spark: spark}
 """
 
 
@@ -61,8 +61,9 @@ def test_tasks_and_notes_use_spark_also_after_its_death(ground: Ground, tmp_path
     with ground.client(timeout=PATIENCE) as client:
         run = client.start(ground.folder / "sales.py", {"path": str(sales)}, wait=True)
         assert client.result(run, "totals") == {"Rome": 8, "Oslo": 4}
-        run = client.start(ground.write("address.yaml", ADDRESS), wait=True)
-        remote = client.result(run, "tell")["remote"]
+        told = tmp_path / "remote"
+        client.start(ground.write("address.yaml", ADDRESS.replace("FILE", str(told))), wait=True)
+        remote = told.read_text().strip()
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("SPARK_REMOTE", remote)

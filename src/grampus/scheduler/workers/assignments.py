@@ -35,6 +35,7 @@ from grampus.domain.previous_release import task_with_marks
 from grampus.domain.run import INLINE_LIMIT, Encoding, Value
 from grampus.domain.schedules.window import Window
 from grampus.domain.secrets.secret import SecretNames
+from grampus.domain.spark import SPARK_SECRET
 from grampus.domain.templates.references import References
 from grampus.domain.training.engines import ENGINE_SECRET
 from grampus.domain.training.job_files import max_kept, splits_files
@@ -269,6 +270,8 @@ class AssignmentBuilder:
             inputs = self._within_limit(inputs | passed)
         if MARK in run.params and isinstance(task.action, Python | Notebook):  # For `context()`.
             inputs |= large_params(self._queries, order.run, References(all_params=True))
+        if task.spark is not None:
+            secrets = {**secrets, SPARK_SECRET: self._contexts.spark_token(task.spark)}
         if isinstance(task.action, Notebook) and task.action.path is not None:
             note = run_note(self._queries, order.run, task_index(order.index))
             inputs |= {} if note is None else {NOTE_INPUT: note}

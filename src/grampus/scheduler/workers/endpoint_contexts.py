@@ -65,8 +65,11 @@ class EndpointContexts:
         name = WORKBENCH if workflow.service is None else workflow.name
         secret = attempt_secret(self._token.endpoint_key, run, fencing_token)
         is_spark = workflow.service is not None and is_spark_server(workflow.tasks[0])
-        token = spark_token(self._token.endpoint_key, name) if is_spark else ""
+        token = self.spark_token(name) if is_spark else ""
         return EndpointContext(secret, service_path(name), self.servers(), token)
+
+    def spark_token(self, service: str) -> str:
+        return spark_token(self._token.endpoint_key, service)
 
     def engine_secret(self, run: str, fencing_token: int) -> str:
         """Ray sends it unencrypted, so it must not reveal the attempt's credential."""

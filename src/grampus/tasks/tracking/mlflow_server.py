@@ -15,6 +15,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 from grampus.domain.tracking.mlflow_address import TASK_USER
 from grampus.system.http_proxy import proxy_exceptions
+from grampus.tasks.masking.credentials import LOCAL_PREFIX
 from grampus.tasks.tracking.metric_writer import MetricWriter
 from grampus.tasks.tracking.mlflow_routes import MlflowRoutes
 from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError
@@ -30,7 +31,7 @@ class LoopbackServer(socketserver.ThreadingTCPServer, ABC):
 
     def __init__(self, handler: type[Handler]) -> None:
         super().__init__(("127.0.0.1", 0), handler)
-        self.token = os.urandom(24).hex()
+        self.token = LOCAL_PREFIX + os.urandom(24).hex()
         basic = base64.b64encode(f"{TASK_USER}:{self.token}".encode())
         #: The values of `Authorization` that it accepts.
         self.logins = (f"Bearer {self.token}".encode(), b"Basic " + basic)

@@ -1,4 +1,4 @@
-"""Masks secrets in the messages of a kernel, before any page gets them."""
+"""Masks secrets and credentials in the messages of a kernel, before any page gets them."""
 
 from __future__ import annotations
 
@@ -6,16 +6,43 @@ import json
 from collections.abc import Callable, Sequence
 
 from grampus.tasks.masking.cell_outputs import CellMasks, MaskedStream
+from grampus.tasks.masking.credentials import mask_credentials
 from grampus.workbench.kernels.kernel_messages import DELIMITER, fields_of
 
 Parts = list[bytes]
+Sign = Callable[[Sequence[bytes]], bytes]
 #: Messages with the code of a cell. Pages compare it with their own.
 _UNCHANGED = ("status", "execute_input")
 
 
 class MaskedMessages:
-    def __init__(self, masks: CellMasks, sign: Callable[[Sequence[bytes]], bytes]) -> None:
-        """`sign` returns the signature for the four fields of a message."""
+    def __init__(self, masks: CellMasks | None, sign: Sign) -> None:
+        """`masks` is None if the cells have no secrets. `sign` returns the signature for the four
+        fields of a message."""
+        self._secrets = None if masks is None else _SecretsInMessages(masks, sign)
+        self._sign = sign
+
+    def mask(self, messages: list[Parts], *, is_published: bool) -> list[Parts]:
+        """Returns the messages for pages."""
+        if self._secrets is not None:
+            messages = self._secrets.mask(messages, is_published=is_published)
+        return list(map(self._without_credentials, messages))
+
+    def _without_credentials(self, message: Parts) -> Parts:
+        """A program prints a credential at once, so no part of a stream has to wait."""
+        try:
+            header, parent, metadata, content, *buffers = fields_of(message)
+            masked = mask_credentials(content)
+            if masked == content or json.loads(header)["msg_type"] in _UNCHANGED:
+                return message
+        except (ValueError, LookupError, TypeError):
+            return message  # It violates the protocol, so no page shows it.
+        fields = header, parent, metadata, masked
+        return [DELIMITER, self._sign(fields), *fields, *buffers]
+
+
+class _SecretsInMessages:
+    def __init__(self, masks: CellMasks, sign: Sign) -> None:
         self._masks = masks
         self._sign = sign
         #: `stdout` and `stderr`, and the fields of the newest message of each.
@@ -23,7 +50,7 @@ class MaskedMessages:
         self._newest: dict[str, Sequence[bytes]] = {}
 
     def mask(self, messages: list[Parts], *, is_published: bool) -> list[Parts]:
-        """Returns the messages for pages. A message that violates the protocol is dropped."""
+        """A message that violates the protocol is dropped."""
         masked: list[Parts] = []
         for message in messages:
             try:

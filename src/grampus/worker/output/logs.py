@@ -6,8 +6,8 @@ bytes that the attempt wrote, even if the middle of a finished file was cut out
 
 The output of an attempt with secrets is masked before it is returned. While such an attempt runs,
 the newest bytes are held back as long as they may begin a value. After its end nothing is returned
-until the finished files are masked (`secret_masking.finished_files`). The password of this
-machine's proxy stays in the files, and is masked whenever they are read.
+until the finished files are masked (`secret_masking.finished_files`). Grampus's own credentials and
+the password of this machine's proxy stay in the files, and are masked by `shown_output`.
 """
 
 from __future__ import annotations
@@ -33,6 +33,7 @@ from grampus.worker.output.failure_reason import LogEnd
 from grampus.worker.output.log_times import LogTimes
 from grampus.worker.output.metric_files import MetricFiles
 from grampus.worker.output.secret_masking.finished_files import has_raw, raw_stem
+from grampus.worker.output.shown_output import mask_piece
 from grampus.worker.process.file_tree import remove
 from grampus.worker.process.output.files import DEFAULT_CAP, STEM, head_size, private_base
 from grampus.worker.process.output.interrupted_output import read_stem
@@ -89,6 +90,8 @@ class AttemptLogs:
         #: The files to which running attempts have written, by name after their end.
         self._inodes: dict[str, int] = {}
         self.proxy_masks = Masks(values) if (values := proxy_passwords(os.environ)) else None
+        #: Returns the credentials of an attempt that isn't over. The owner sets it.
+        self.credentials_of: Callable[[ReadLog], tuple[str, ...]] = lambda request: ()
 
     @property
     def cap(self) -> int:
@@ -148,20 +151,16 @@ class AttemptLogs:
         For a file that does not exist the piece is empty. Raises UsageError if the request is
         invalid.
         """
-        chunk, masks = self._read(request, slot), self.proxy_masks
-        if masks is None or not chunk.data or request.stream == "metrics":
+        chunk = self._read(request, slot)
+        if not chunk.data:
             return chunk
-        # A password may begin before the piece, and end after it.
-        reach, end = masks.reach, chunk.offset + len(chunk.data)
-        near = self._read(replace(request, offset=max(0, chunk.offset - reach), limit=reach), slot)
-        before = near.data[: max(0, chunk.offset - near.offset)]
-        after = self._read(replace(request, offset=end, limit=reach), slot).data
-        window = before + chunk.data + after
-        # The newest bytes of a running attempt wait as long as they may begin a password.
-        waiting = masks.open_end(window) if slot is not None and len(after) < reach else 0
-        data = masks.mask(window)[len(before) : len(window) - max(waiting, len(after))]
-        size = chunk.offset + len(data) if waiting > len(after) else chunk.size
-        return replace(chunk, data=data, size=size)
+        return mask_piece(
+            chunk,
+            lambda offset, limit: self._read(replace(request, offset=offset, limit=limit), slot),
+            self.credentials_of(request),
+            None if request.stream == "metrics" else self.proxy_masks,
+            is_live=slot is not None,
+        )
 
     def _read(self, request: ReadLog, slot: int | None) -> LogChunk:
         suffix = _SUFFIX.get(request.stream)

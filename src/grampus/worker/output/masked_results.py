@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from grampus.domain.run import SECRET_IN_RESULT, Value
 from grampus.tasks.masking.colours import ESCAPE
+from grampus.tasks.masking.credentials import mask_credentials_in_text
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.results.output import ERROR_LIMIT, NOTEBOOK_HEADER, SHELL_LIMIT, MalformedOutput
 from grampus.worker.core.inputs import ResultRead
@@ -70,9 +71,10 @@ class MaskedResults:
         self._locks.setdefault(stem, threading.Lock())
         return masks
 
-    def mask_proxy(self, reason: str) -> str:
-        """Masks the password of the worker's proxy in the reason of any attempt's failure."""
-        masks = self._logs.proxy_masks
+    def mask_reason(self, reason: str) -> str:
+        """Masks Grampus's credentials and the password of the worker's proxy in the reason of any
+        attempt's failure."""
+        masks, reason = self._logs.proxy_masks, mask_credentials_in_text(reason)
         return masks.mask_text(reason, cut_after=len(reason) >= ERROR_LIMIT) if masks else reason
 
     def remove_unknown(self) -> None:

@@ -137,7 +137,7 @@ class OutputReader:
         if splitter is not None:
             staged.linked_columns = splitter.linked
         if read.error:
-            read = replace(read, error=self.explain(self._masked.mask_proxy(read.error)))
+            read = replace(read, error=self.explain(self._masked.mask_reason(read.error)))
         if has_died(ended) and not shell and not staged.port:
             stems = (stem, raw_stem(stem)) if ended.output else ()  # Masking may have moved it.
             has_returned = any(self._results.has_returned(each, ended) for each in stems)

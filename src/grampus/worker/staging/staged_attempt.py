@@ -10,6 +10,7 @@ from grampus.domain.definition.polling import poll_interval
 from grampus.domain.workflow import Python
 from grampus.protocol import Invocation
 from grampus.tasks.launch import Process, plan
+from grampus.tasks.masking.credentials import MIN_PART_BYTES
 from grampus.tasks.masking.masks import Masks
 from grampus.worker.cache.task_cache import Miss
 from grampus.worker.core.journal_state import FolderRecord, MlflowRecord
@@ -79,6 +80,8 @@ class StagedAttempt(Struct):
     #: if an earlier process has launched the attempt.
     has_secrets: bool = False
     masks: Masks | None = None
+    #: The secrets of an endpoint that an earlier process has launched.
+    endpoint_secrets: tuple[str, ...] = ()
     #: True if it has ended and left no file that has to be masked.
     is_clean: bool = False
     #: Files with secrets, by the names of these in templates.
@@ -126,6 +129,16 @@ class StagedAttempt(Struct):
         assert self.invocation is not None
         action = plan(self.invocation.spec).task.action
         return action.call if isinstance(action, Python) else ""
+
+    @property
+    def credentials(self) -> tuple[str, ...]:
+        """The random parts of the credentials that it has got from the servers."""
+        found, invocation = {*self.endpoint_secrets}, self.invocation
+        if api := self.mlflow or (invocation and invocation.api):
+            found.add(api.credential.rpartition(".")[2])
+        if invocation and invocation.endpoint:
+            found |= {invocation.endpoint.secret, invocation.endpoint.spark_token}
+        return tuple(sorted(each for each in found if len(each) >= MIN_PART_BYTES))
 
     @property
     def repeats(self) -> bool:

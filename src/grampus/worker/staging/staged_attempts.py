@@ -151,7 +151,8 @@ class StagedAttempts:
         staged.mlflow = record.mlflow
         self._areas.add(staged, record.team)
         if record.endpoint is not None:
-            staged.port = record.endpoint.port
+            staged.port, spark = record.endpoint.port, record.endpoint.spark
+            staged.endpoint_secrets = record.endpoint.secret, spark.token if spark else ""
         if record.booked is not None:
             staged.gpus = record.booked.gpus
         self._adopted[record.n] = "" if record.endpoint is None else record.endpoint.folder
@@ -427,10 +428,20 @@ class StagedAttempts:
     def slot_of(self, request: ReadLog) -> int | None:
         """Returns the slot in which the requested attempt runs. None if it does not run: the files
         of its slot then belong to another attempt."""
-        staged = self._staged.get(request.n)
-        if staged is None or staged.stem != f"{request.run}/{request.task}.{request.attempt}":
-            return None
-        return staged.slot
+        staged = self._requested(request)
+        return None if staged is None else staged.slot
+
+    def credentials_of(self, request: ReadLog) -> tuple[str, ...]:
+        """Returns none once the attempt is over. It may be called in any thread."""
+        staged = self._requested(request)
+        return () if staged is None else staged.credentials
+
+    def _requested(self, request: ReadLog) -> StagedAttempt | None:
+        staged, stem = (
+            self._staged.get(request.n),
+            f"{request.run}/{request.task}.{request.attempt}",
+        )
+        return staged if staged is not None and staged.stem == stem else None
 
     def drop(self, n: int) -> None:
         """Cancels the background task of `n` and releases everything that is staged for it."""

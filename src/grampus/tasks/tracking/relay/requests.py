@@ -22,6 +22,7 @@ from grampus.domain.tracking.mlflow_address import (
     RESUMED_TAG,
     attempt_name,
 )
+from grampus.tasks.masking.credentials import REACH, mask_credentials, mask_credentials_in_text
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.reports.run_warnings import append_warning
 from grampus.tasks.tracking.metric_writer import MetricWriter, may_resume
@@ -89,16 +90,30 @@ class Relay:
             name := self._masks.find_secret(iter(partial(file.read, 1 << 20), b""))
         ):
             raise MlflowError(400, "INVALID_PARAMETER_VALUE", f"the file contains {name}")
+        _refuse_credentials(file)
         self.servers.upload(target, file)
 
     def _masked(self, value: Any) -> Any:
-        if self._masks is None:
-            return value
         if isinstance(value, dict):
             return {key: self._masked(each) for key, each in value.items()}
         if isinstance(value, list):
             return [self._masked(each) for each in value]
-        return self._masks.mask_text(value) if isinstance(value, str) else value
+        if not isinstance(value, str):
+            return value
+        return mask_credentials_in_text(self._masks.mask_text(value) if self._masks else value)
+
+
+def _refuse_credentials(file: IO[bytes]) -> None:
+    """Viewers can read an artifact while the task's credential is still valid."""
+    file.seek(0)
+    before = b""
+    while piece := file.read(1 << 20):
+        if mask_credentials(data := before + piece) != data:
+            text = (
+                "the file contains a token of Grampus, such as GRAMPUS_API_CREDENTIAL: leave it out"
+            )
+            raise MlflowError(400, "INVALID_PARAMETER_VALUE", text)
+        before = data[-REACH:]
 
 
 class WorkflowRelay(Relay):
