@@ -50,17 +50,19 @@ def test_a_task_shows_its_credentials_only_once_they_have_ended(site):
 def test_a_job_shares_only_the_files_that_it_names(site, tmp_path, options, shared):
     ground, url, admin, viewer = site
     (tmp_path / "job.sh").write_text(
-        "mkdir out; echo 1 > out/report; echo 2 > id_rsa; echo 3 > $GRAMPUS_CHECKPOINTS/last"
+        "mkdir out; echo 1 > out/report; echo 2 > id_rsa; echo 3 > ${GRAMPUS_CHECKPOINTS:?}/last"
     )
     with contextlib.chdir(tmp_path):
-        done = ground.cli("submit", *options, "--", "sh", "job.sh")
+        done = ground.cli("submit", "--checkpoints", *options, "--", "sh", "job.sh")
     assert done.returncode == 0, done.stderr
     run = admin.run("last")
     private = {each.name for each in admin.files(run, "job").items} - {*shared}
-    items = viewer.files(run, "job").items
     assert private
-    assert [each.name for each in items] == shared
-    for each in items:
-        base = url + each.url.removesuffix(each.name)
-        assert httpx.get(base + each.name).text == "1\n"
+    assert [each.name for each in viewer.files(run, "job").items] == shared
+    login = {"Authorization": f"Bearer {admin.tokens.create(run.id, user='vic').token}"}
+    files = f"{url}/api/v1/runs/{run.id}/tasks/job/files"
+    assert {httpx.get(f"{files}/{name}", headers=login).status_code for name in private} == {404}
+    for each in httpx.get(files, headers=login).json()["items"]:
+        base = url + each["url"].removesuffix(each["name"])
+        assert httpx.get(base + each["name"]).text == "1\n"
         assert {httpx.get(base + name).status_code for name in private} == {404}
