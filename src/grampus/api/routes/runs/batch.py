@@ -51,8 +51,9 @@ router = new_router("/api/v1", wait_until_current, tags=["runs"])
 
 #: Maximum number of tasks of all runs of a batch.
 TASKS_LIMIT = 20_000
-#: Runs with up to this many tasks share a log entry. Other writes get their turn between entries.
-TASKS_PER_SLICE = 500
+#: At most this many runs share a log entry, and only if they have no more tasks than this. Other
+#: writes get their turn between entries.
+RUNS_PER_SLICE, TASKS_PER_SLICE = 50, 500
 #: How often a later slice is proposed while the log is full, and the seconds in between.
 _TRIES, _PAUSE_S = 200, 0.05
 Start = SubmitRun | WithWindows | StartDagRun
@@ -148,7 +149,7 @@ async def submit_all(
         if not isinstance(each, GrampusError):
             view = views[asked.workflow, asked.version]
             tasks = 1 if view is None else len(view.definition.tasks)
-            if tasks > room:
+            if tasks > room or len(slices[-1]) == RUNS_PER_SLICE:
                 slices.append([])
                 room = TASKS_PER_SLICE
             slices[-1].append(each)
