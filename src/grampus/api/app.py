@@ -87,6 +87,7 @@ from grampus.api.routes.runs import (
     reruns,
     results,
     runs,
+    selections,
     starts,
     story,
     streams,
@@ -182,7 +183,8 @@ TAGS = [
 ]
 #: The modules with routes, in the order of matching.
 MODULES = (
-    workflows, versions, batch, trials, starts, runs, results, control, task_control, story,
+    workflows, versions, batch, selections, trials, starts, runs, results, control, task_control,
+    story,
     publishing, explore, dates, schedules, kept_events, deliveries, hooks, backfills, outdated,
     source_code, deployments, deployment_rollback, rollback, project_pauses,
     services, traffic, trying, streams, workers, cluster, kv_txn, kv, kv_sessions, kv_holders,

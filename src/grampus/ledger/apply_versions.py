@@ -9,9 +9,12 @@ REFUSED_EVENTS_VERSION = 16  # A full backlog of kept events refuses senders, an
 AFTER_ALERT_VERSION = 16  # A task whose run an alert has started can send any command.
 RELEASING_VERSION = 16  # Whatever is deleted lists its blobs as released.
 ONCE_VERSION = 16  # A client's write is applied at most once, and not after its deadline.
+UNSTARTED_RUNS_VERSION = 16  # A workflow's pause also holds runs that haven't started a task.
 
 #: The apply version that brings a command, by its tag.
-NEW_COMMANDS: dict[str, int] = {}
+NEW_COMMANDS: dict[str, int] = {
+    "pause-unstarted": 16,
+}
 #: The apply version that brings a field of an older command, by the command's tag and the field's
 #: name. An entry stays after its release, because it decides how the command is encoded.
 NEW_FIELDS: dict[str, dict[str, int]] = {

@@ -61,6 +61,8 @@ def bodies(team: Team) -> dict[str, Any]:
         "startRun": {"workflow": team.name},
         "planRerun": {"workflow": team.name},
         "startRuns": {"items": [{"workflow": team.name}]},
+        "cancelRuns": {},
+        "deleteRuns": {},
         "startBackfill": team.days(),
         "previewBackfill": team.days(),
         "acceptOutdated": {"workflow": team.name},
@@ -79,6 +81,8 @@ def address(route: Any, rule: Rule, team: Team) -> str:
     if rule.on is On.DATASET:
         values["hash"] = team.pack
     path = re.sub(r"{(\w+)}", lambda found: values.get(found[1], "1"), route.path_format)
+    if route.operation_id in ("cancelRuns", "deleteRuns"):
+        return f"{path}?workflow={team.name}"
     return path + f"?workflows={team.prefix}_*" * (rule.on is On.PATTERN)
 
 

@@ -35,6 +35,7 @@ EXPECTED = {
     "POST /api/v1/workers/{name}/drain", "POST /api/v1/workers/{name}/undrain",
     "GET /api/v1/openapi.json", "DELETE /api/v1/workers/{name}", "GET /api/v1/demand/{group}",
     "GET /api/v1/cluster/tokens", "DELETE /api/v1/cluster/tokens/{id}",
+    "POST /api/v1/runs:cancel", "POST /api/v1/runs:delete",
     "POST /api/v1/runs:batch", "POST /api/v1/runs:trial", "POST /api/v1/runs:plan",
     "POST /api/v1/runs/{id}/pause", "POST /api/v1/runs/{id}/resume",
     "POST /api/v1/runs/{id}/retry", "POST /api/v1/runs/{id}/tasks/{task}/declare-lost",

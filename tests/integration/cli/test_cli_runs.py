@@ -10,9 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from grampus.api.routes.runs import selections
 from grampus.cli.run import wait
 from grampus.errors import NotFound, UsageError
 from grampus.ids import is_run_id
+from grampus.sdk.answers import RunsChanged
 from grampus.sdk.client import Client
 from tests.integration.cli_etl import ETL, Loaded, load_fails, play
 from tests.integration.cli_node import TOKEN, Call, Node, Puppet, all_succeed, caller, found, newest
@@ -174,6 +176,37 @@ def test_a_run_is_deleted_when_it_is_over_and_was_meant(
         client.run(run)
     active = client.submit("etl").id
     assert grampus("run", "delete", active, "--yes")[0] == 4
+
+
+def test_runs_are_cancelled_and_deleted_by_filters(grampus: Call, client: Client) -> None:
+    kept, *_ = (client.submit("etl", {"year": year}).id for year in (2013, 2014, 2014))
+    chosen = ("--workflow", "etl", "-p", "year=2014")
+    for wrong in (["cancel"], ["delete", "--yes"], ["cancel", kept, *chosen]):
+        assert grampus("run", *wrong)[0] == 2
+    assert "Cancel 2 runs of etl? There is no terminal" in grampus("run", "cancel", *chosen)[2]
+    assert client.cancel_runs("etl", confirm=lambda runs: False).count == 0
+    assert "none were deleted" in grampus("run", "delete", *chosen)[2]
+    assert grampus("run", "cancel", *chosen, "--yes") == (0, "", "cancelled 2 runs of etl\n")
+    deleted = grampus("run", "delete", "--since", "1h", "--yes", "-o", "json")[1]
+    assert json.loads(deleted)["count"] == 2
+    assert [run.id for run in client.runs()] == [kept]
+
+
+def test_runs_that_are_created_after_the_question_stay(
+    client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(selections, "RUNS_PER_PAGE", 2)
+    monkeypatch.setattr(selections, "COUNTED_PER_PAGE", 2)
+    client.submit_many([{"workflow": "etl"}] * 3)
+    counts: list[int] = []
+
+    def confirm(runs: RunsChanged) -> bool:
+        counts.append(runs.count)
+        return client.submit("etl").created
+
+    client.cancel_runs("etl", confirm=confirm, on_progress=lambda runs: counts.append(runs.count))
+    assert counts == [3, 2, 3]
+    assert [run.state for run in client.runs()] == ["RUNNING", *["CANCELLED"] * 3]
 
 
 def test_runs_are_listed_newest_first(node: Node, grampus: Call, client: Client) -> None:

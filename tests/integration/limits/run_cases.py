@@ -59,6 +59,9 @@ async def reading_runs(api):
 async def live_runs(api):
     await api.check("startRun", {"workflow": "small", "params": {"p": samples.values(65_000)}})
     await api.check("startRuns", {"items": [{"workflow": "tasks30"}] * 500})
+    for operation in ("cancelRuns", "deleteRuns"):
+        await api.check(operation, workflow="tasks30", dry_run=True)
+        await api.check(operation, workflow="tasks30")
     id = (await api.call("startRun", {"workflow": "wide"}))["id"]
     await begin_first_task(api, id)
     for operation in ("listLiveAttempts", "listWorkers", "getMetrics", "listPools"):

@@ -1817,6 +1817,12 @@ CREATE TABLE pattern_shape (
     PRIMARY KEY (name, shape)
 ) STRICT, WITHOUT ROWID;
 
+-- The runs that the pause of their workflow has paused, because they hadn't started a task.
+-- Owner: ledger/runs/
+CREATE TABLE paused_with_workflow (
+    run TEXT PRIMARY KEY REFERENCES run (id) ON DELETE CASCADE -- The ID of the run.
+) STRICT, WITHOUT ROWID;
+
 -- The workflows and tasks that a wait with a `period` has asked for.
 -- Owner: ledger/dates/
 CREATE TABLE period_name (

@@ -14,6 +14,7 @@ from grampus.api.deployments.differences import (
     CodeComparison,
     definition_diff,
 )
+from grampus.api.requests.run_filter import with_cancel_command
 from grampus.api.schemas.workflows.deployments import DeploymentChange
 from grampus.domain.access.visible import Visible
 from grampus.domain.definition.file_changes import differs_beyond_files
@@ -25,7 +26,7 @@ from grampus.ledger.runs.queries.queries import RunQueries
 
 
 def describe_other(changed: Changed) -> DeploymentChange:
-    notes = [changed.note] if changed.note else []
+    notes = [with_cancel_command(changed.note, changed.name)] if changed.note else []
     return DeploymentChange.of(
         changed, file="", version=None, before=None, notes=notes, definition="", files=[]
     )

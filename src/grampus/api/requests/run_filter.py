@@ -95,6 +95,13 @@ async def run_filter(
 TheFilter = Annotated[RunFilter, Depends(run_filter)]
 
 
+def with_cancel_command(text: str, workflow: str) -> str:
+    """Adds the command to a text of the ledger that advises cancelling runs. Such a text is
+    released, so the ledger can't change it."""
+    command = f" with `grampus run cancel --workflow {workflow}`"
+    return text + command if text.endswith("cancel them") else text
+
+
 def _read_states(texts: list[str]) -> tuple[str, ...]:
     known = list(RunState)
     problems = [

@@ -100,6 +100,8 @@ RULES: dict[str, Rule] = {
     # `domain.access.approvers` decides who may answer: operators, or the viewers that `who` names.
     **_rows(VIEWER, On.RUN, "getQuestion", "answerTask"),
     **_rows(AUTHOR, On.RUN, "deleteRun"),
+    **_rows(OPERATOR, On.BODY, "cancelRuns"),
+    **_rows(AUTHOR, On.BODY, "deleteRuns"),
     **_rows(OPERATOR, On.BODY, "acceptOutdated"),
     **_rows(VIEWER, On.BACKFILL, "getBackfill"),
     **_rows(OPERATOR, On.BACKFILL, "steerBackfill"),

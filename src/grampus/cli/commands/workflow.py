@@ -309,8 +309,8 @@ app.command()(history.rollback)
 def pause(connect: Connect, name: Name, until: Until = None, force: Force = False) -> None:
     """Pause a workflow, so that no new runs start.
 
-    New runs and retries wait as QUEUED. Runs that have already started continue. To stop only its
-    schedule, use `grampus schedule pause`."""
+    New runs and retries wait as QUEUED, and runs that haven't started a task yet as PAUSED. The
+    others continue. To stop only its schedule, use `grampus schedule pause`."""
     end = read_until(until, force=force)
     with connect() as client:
         client.pause_workflow(name, until=end, force=force)

@@ -5,13 +5,14 @@ pause, resume, declare-lost), `story` and `explain`."""
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.deadline import WaitTimeout, wait_limit
-from grampus.cli.label_options import Owners, Tags, split_commas
+from grampus.cli.label_options import Owners, Tags
 from grampus.cli.options import (
     Connect,
     Format,
@@ -25,6 +26,7 @@ from grampus.cli.options import (
 from grampus.cli.origin import find_origin
 from grampus.cli.output import ago, note, print_data, print_json, print_table
 from grampus.cli.run import approvals, control, elements, explain, logs, result, story
+from grampus.cli.run import filters as selecting
 from grampus.cli.run.arguments import (
     definition,
     given_params,
@@ -37,7 +39,6 @@ from grampus.cli.run.calls import SHOWN_CALLS, is_dynamic, print_calls
 from grampus.cli.run.datasets import note_private_copies
 from grampus.cli.run.debug.command import debug
 from grampus.cli.run.descendants import run_models
-from grampus.cli.run.filters import read_filters, values_to_find
 from grampus.cli.run.params_file import ParamsFiles
 from grampus.cli.run.parts import check_like, name_reused, plan_like, start_like
 from grampus.cli.run.rendered_inputs import rendered_inputs
@@ -48,6 +49,7 @@ from grampus.cli.run.rerun_plan import (
     print_plan,
     selected_tasks,
 )
+from grampus.cli.run.selections import OptionalRun, change_selected, check_choice
 from grampus.cli.run.summary import (
     brief_reason,
     find_waits,
@@ -284,40 +286,13 @@ def start(
 @app.command("list")
 def list_(
     connect: Connect,
-    workflow: Annotated[
-        str | None,
-        typer.Option(metavar="NAME", callback=workflow_name, help="Only runs of this workflow."),
-    ] = None,
-    state: Annotated[
-        list[str] | None,
-        typer.Option(
-            metavar="STATE", help="Only runs in this state, such as FAILED; may be repeated."
-        ),
-    ] = None,
-    since: Annotated[
-        str | None,
-        typer.Option(
-            metavar="TIME", help="Only runs created since then: 2h, 22:30, 2026-11-21T06:00."
-        ),
-    ] = None,
-    until: Annotated[
-        str | None, typer.Option(metavar="TIME", help="Only runs created before then.")
-    ] = None,
-    param: Annotated[
-        list[str] | None,
-        typer.Option(
-            *("-p", "--param"),
-            metavar="KEY=VALUE",
-            help="Only runs with this value of a param; needs --workflow, may be repeated.",
-        ),
-    ] = None,
-    backfill: Annotated[
-        str | None, typer.Option(metavar="ID", help="Only runs of this backfill.")
-    ] = None,
-    parent: Annotated[
-        str | None,
-        typer.Option(metavar="RUN", help="Only runs that tasks of this run have started."),
-    ] = None,
+    workflow: selecting.OfWorkflow = None,
+    state: selecting.States = None,
+    since: selecting.Since = None,
+    until: selecting.Before = None,
+    param: selecting.WithParams = None,
+    backfill: selecting.OfBackfill = None,
+    parent: selecting.OfParent = None,
     tag: Tags = None,
     owner: Owners = None,
     limit: Annotated[int, typer.Option(min=1, metavar="N", help="Number of runs to print.")] = 20,
@@ -334,22 +309,17 @@ def list_(
     """
     from grampus.clock import SystemClock
 
-    wanted = read_filters(state or [], since, until, workflow, param or [])
-    wanted |= {"tags": split_commas(tag), "owners": split_commas(owner)}
+    filters = selecting.RunFilters(
+        workflow, state, since, until, param, backfill, parent, tag, owner
+    )
+    wanted = filters.read()
     with connect() as client:
-        if workflow is not None and wanted["params"]:
-            wanted["params"] = values_to_find(client, workflow, wanted["params"])
-        if backfill is not None:
-            backfill = client.backfills.show(backfill).id
-        if parent is not None:
-            wanted["parent"] = find_run(client, parent).id
-        found = list(client.runs(workflow, limit=limit, backfill=backfill, **wanted))
+        found = list(client.runs(limit=limit, **selecting.look_up(client, wanted)))
     if output is Format.json:
         print_json(found)
         return
     if not found:
-        selected = workflow is not None or backfill is not None or any(wanted.values())
-        note("no runs match" if selected else "there are no runs yet")
+        note("no runs match" if filters.is_given else "there are no runs yet")
         return
     now = SystemClock().now()
     rows = [
@@ -453,13 +423,51 @@ def wait(
 
 
 @app.command()
-def delete(connect: Connect, run: RunArgument, yes: Yes = False) -> None:
-    """Delete a finished run with its logs and results."""
+def delete(
+    connect: Connect,
+    run: OptionalRun = None,
+    workflow: selecting.OfWorkflow = None,
+    state: selecting.States = None,
+    since: selecting.Since = None,
+    until: selecting.Before = None,
+    param: selecting.WithParams = None,
+    backfill: selecting.OfBackfill = None,
+    parent: selecting.OfParent = None,
+    tag: Tags = None,
+    owner: Owners = None,
+    yes: Yes = False,
+    output: Output = Format.text,
+) -> None:
+    """Delete finished runs with their logs and results.
+
+    Name one run, or select several with the filters of `run list`. Unfinished runs stay.
+
+    \b
+    Examples:
+      grampus run delete last
+      grampus run delete --workflow hello --until 7d
+    """
+    filters = selecting.RunFilters(
+        workflow, state, since, until, param, backfill, parent, tag, owner
+    )
+    check_choice("delete", run, filters)
+    wanted = filters.read()
     with connect() as client:
+        if run is None:
+            change = partial(client.delete_runs, **selecting.look_up(client, wanted))
+            change_selected(
+                change, "Delete {} with their logs and results?", "deleted", yes, output
+            )
+            return
         view = find_own_run(client, run)
         confirm(f"Delete run {view.id} of {view.workflow} with its logs and results?", yes)
         client.delete(view.id)
-    note(f"{view.id} is deleted")
+    if output is Format.json:
+        from grampus.sdk.answers import RunsChanged
+
+        print_json(RunsChanged(count=1, workflows=(view.workflow,)))
+    else:
+        note(f"{view.id} is deleted")
 
 
 app.command("cancel")(control.cancel)

@@ -6,12 +6,14 @@ from __future__ import annotations
 import json
 from contextlib import suppress
 from enum import StrEnum
+from functools import partial
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 from msgspec import UNSET
 
 from grampus.cli.deadline import WaitTimeout, wait_limit
+from grampus.cli.label_options import Owners, Tags
 from grampus.cli.options import (
     Connect,
     Format,
@@ -22,6 +24,7 @@ from grampus.cli.options import (
     find_own_run,
 )
 from grampus.cli.output import note, print_json
+from grampus.cli.run import filters as selecting
 from grampus.cli.run.rerun_plan import (
     Dependents,
     DryRun,
@@ -34,6 +37,7 @@ from grampus.cli.run.rerun_plan import (
     selected_tasks,
     summarize_plan,
 )
+from grampus.cli.run.selections import OptionalRun, change_selected, check_choice
 from grampus.cli.run.summary import print_pause_advice, print_retry_advice, print_warnings
 from grampus.cli.task_names import task_name
 from grampus.domain.run import FINAL_TASK
@@ -52,7 +56,7 @@ TaskArgument = Annotated[
 
 def cancel(
     connect: Connect,
-    run: RunArgument,
+    run: OptionalRun = None,
     task: Annotated[
         str | None,
         typer.Argument(
@@ -60,12 +64,40 @@ def cancel(
         ),
     ] = None,
     now: Annotated[bool, typer.Option("--now", help="Also stop cleanup tasks.")] = False,
+    workflow: selecting.OfWorkflow = None,
+    state: selecting.States = None,
+    since: selecting.Since = None,
+    until: selecting.Before = None,
+    param: selecting.WithParams = None,
+    backfill: selecting.OfBackfill = None,
+    parent: selecting.OfParent = None,
+    tag: Tags = None,
+    owner: Owners = None,
+    yes: Yes = False,
     output: Output = Format.text,
 ) -> None:
-    """Cancel a run, or one of its tasks.
+    """Cancel a run, one of its tasks, or all runs that match filters.
 
     No more tasks start, except cleanup tasks. Running tasks get SIGTERM and, after their grace
-    period, SIGKILL. When only one task is cancelled, the others continue as if it had failed."""
+    period, SIGKILL. When only one task is cancelled, the others continue as if it had failed.
+
+    The filters are those of `run list`. With them, you are first asked to confirm.
+
+    \b
+    Examples:
+      grampus run cancel last
+      grampus run cancel --workflow hello --since 10m
+    """
+    filters = selecting.RunFilters(
+        workflow, state, since, until, param, backfill, parent, tag, owner
+    )
+    check_choice("cancel", run, filters)
+    if run is None:
+        wanted = filters.read()
+        with connect() as client:
+            change = partial(client.cancel_runs, now=now, **selecting.look_up(client, wanted))
+            change_selected(change, "Cancel {}?", "cancelled", yes, output)
+        return
     if task is not None and now:
         raise UsageError("--now is for whole runs: leave it out to cancel one task")
     with connect() as client:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import name_range
+from grampus.ledger.apply_versions import UNSTARTED_RUNS_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dates.moved_rows import hand_over_pins, move_dates
 from grampus.ledger.dates.pruning import count_dates, pruned_by, set_note
@@ -76,7 +77,10 @@ def find_obstacle(tx: RunTransaction, old: str) -> str:
     if id := db.value("SELECT min(id) FROM backfill WHERE workflow = ? AND ended IS NULL", key):
         return f"{text} during a backfill. Let it finish, or run: grampus backfill cancel {id}"
     if id := db.value("SELECT min(id) FROM run WHERE workflow = ? AND state = 'QUEUED'", key):
-        return f"{text} while it has queued runs, such as {id}. Let them start, or cancel them"
+        text += f" while it has queued runs, such as {id}. Let them start, or cancel them"
+        if tx.version >= UNSTARTED_RUNS_VERSION:
+            text += f" with `grampus run cancel --workflow {old} --state QUEUED`"
+        return text
     return ""
 
 

@@ -94,6 +94,7 @@ from grampus.ledger.packages import commands as packages
 from grampus.ledger.packages.handlers import record_pins, refresh_packages
 from grampus.ledger.pauses import commands as pauses
 from grampus.ledger.pauses.handlers import end_pause, pause_project, pause_until
+from grampus.ledger.pauses.unstarted_runs import pause_unstarted
 from grampus.ledger.pools import commands as pools
 from grampus.ledger.pools.handlers import delete_pool, set_pool, set_pool_rate
 from grampus.ledger.previous_release.listed_repairs import repair_outdated
@@ -394,6 +395,7 @@ CONTAINERS: dict[type[Any], Handler] = {
     outputs.SubmitExport: submit_export,
     pauses.EndPause: end_pause,
     pauses.PauseProject: pause_project,
+    pauses.PauseUnstarted: pause_unstarted,
     pauses.PauseUntil: pause_until,
     publishing.PublishAll: publish_guarded,
     publishing.SubmitTrialGroup: submit_trial_group,

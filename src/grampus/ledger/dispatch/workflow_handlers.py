@@ -19,6 +19,7 @@ from grampus.ledger.following.apply import follow_workflows
 from grampus.ledger.following.handlers import ask_for_trial
 from grampus.ledger.homes.handlers import delete_with_project
 from grampus.ledger.lineage.handlers import note_model_changes
+from grampus.ledger.pauses.unstarted_runs import resume_unstarted
 from grampus.ledger.pools.handlers import record_pools, refuse_pools
 from grampus.ledger.reservations.handlers import check_versions
 from grampus.ledger.runs.apply.rows.pause_rows import Pause, set_end
@@ -92,6 +93,8 @@ def _start_trial(tx: RunTransaction, command: SubmitTrial) -> object:
 
 def pause_workflow(tx: RunTransaction, command: PauseWorkflow) -> object:
     name, verb = command.name, "stop" if command.paused else "restart"
+    if not command.paused:
+        resume_unstarted(tx, command.at, name)  # They are older than the queued runs.
     answer = guards.refuse_service(tx, name, verb) or workflows.pause_workflow(tx, command)
     forget_pause(tx, command)
     if not isinstance(answer, Refusal):

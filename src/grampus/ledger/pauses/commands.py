@@ -1,4 +1,4 @@
-"""The commands for pauses with an end, and for those of projects."""
+"""The commands for pauses with an end, for those of projects, and for unstarted runs."""
 
 from __future__ import annotations
 
@@ -24,6 +24,15 @@ class EndPause(Command, frozen=True, tag="end-pause"):
     kind: Kind
     name: str
     until: int
+
+
+class PauseUnstarted(Command, frozen=True, tag="pause-unstarted"):
+    """Pauses up to `limit` runs that haven't started a task, if their workflow is paused. Answer:
+    their number."""
+
+    at: int
+    name: str
+    limit: int
 
 
 class PauseProject(Command, frozen=True, tag="pause-project"):

@@ -179,6 +179,21 @@ class Retried(Struct, frozen=True, kw_only=True):
     warnings: tuple[str, ...] = ()
 
 
+class RunsChanged(Struct, frozen=True, kw_only=True):
+    """The runs that were cancelled or deleted by filters, or that would be.
+
+    `count`: their number.
+    `workflows`: the names of their workflows.
+    `skipped`: how many others matched but were refused, for example because they had just ended.
+    `reason`: why the first of those was refused.
+    """
+
+    count: int = 0
+    workflows: tuple[str, ...] = ()
+    skipped: int = 0
+    reason: str = ""
+
+
 class StoryLine(Struct, frozen=True, kw_only=True):
     """One event of a run, described for people.
 

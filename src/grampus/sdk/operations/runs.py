@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
@@ -12,12 +12,13 @@ from grampus import ids
 from grampus.clock import SystemClock
 from grampus.errors import UsageError
 from grampus.http_client.transport import encode_json
-from grampus.sdk.answers import Explanation, Retried, Run, StoryLine, TaskRun
+from grampus.sdk.answers import Explanation, Retried, Run, RunsChanged, StoryLine, TaskRun
 from grampus.sdk.answers.calls import Call
 from grampus.sdk.answers.tasks import Element
 from grampus.sdk.http.naming import AnyRun, as_list, run_name, run_segment, segment, utc_text
 from grampus.sdk.http.waiting import wait_for_end
 from grampus.sdk.operations.base import Operations
+from grampus.sdk.operations.run_selections import change_runs
 
 #: Number of lines of a story in one request.
 STORY_PAGE_SIZE = 500
@@ -74,20 +75,7 @@ class RunOperations(Operations):
         `parent`: only runs started by this run's tasks.
         `tags`, `owners`: only runs of workflows that have all of these.
         """
-        query: dict[str, Any] = {
-            "workflow": workflow,
-            "state": state if state is None or isinstance(state, str) else list(state),
-            "since": utc_text(since),
-            "until": utc_text(until),
-            "backfill": backfill,
-            "tag": as_list(tags) or None,
-            "owner": as_list(owners) or None,
-            "parent": None if parent is None else self._id(parent),
-        }
-        for name, value in (params or {}).items():
-            query[f"param.{name}"] = (
-                value if isinstance(value, str) else encode_json(value).decode()
-            )
+        query = self._filters(workflow, state, since, until, params, backfill, parent, tags, owners)
         return self._api.pages("/runs", Run, query, limit=limit)
 
     def tasks(self, run: AnyRun) -> list[TaskRun]:
@@ -139,6 +127,38 @@ class RunOperations(Operations):
         query = {"now": "true"} if now else None
         answer = self._api.post(f"/runs/{run_segment(run)}/cancel", _Named, query=query)
         return self.run(answer.id)
+
+    def cancel_runs(
+        self,
+        workflow: str | None = None,
+        state: str | Sequence[str] | None = None,
+        *,
+        since: datetime | None = None,
+        until: datetime | None = None,
+        params: Mapping[str, Any] | None = None,
+        backfill: str | None = None,
+        parent: AnyRun | None = None,
+        tags: str | Sequence[str] = (),
+        owners: str | Sequence[str] = (),
+        now: bool = False,
+        confirm: Callable[[RunsChanged], bool] | None = None,
+        on_progress: Callable[[RunsChanged], object] | None = None,
+    ) -> RunsChanged:
+        """Cancels all unfinished runs that match, and that you may cancel.
+
+            client.cancel_runs("words", "QUEUED")
+
+        The filters are those of `runs`, and you need at least one. The servers work in steps, so
+        after an error, some runs may already be cancelled. Call it again for the rest.
+
+        `now`: as in `cancel`.
+        `confirm`: is first called with the runs that match, if there are any. Nothing changes
+            unless it returns True, and runs that were created meanwhile are left alone.
+        `on_progress`: is called after each step, with the result so far.
+        """
+        query = self._filters(workflow, state, since, until, params, backfill, parent, tags, owners)
+        query["now"] = "true" if now else None
+        return change_runs(self._api, "/runs:cancel", query, confirm, on_progress)
 
     def set_task(self, run: AnyRun, task: str, state: str, value: Any = msgspec.UNSET) -> TaskRun:
         """Marks a task as succeeded, skipped or failed without running it, and returns it.
@@ -207,6 +227,58 @@ class RunOperations(Operations):
     def delete(self, run: AnyRun) -> None:
         """Deletes a run with its logs and results. Raises Refused while it is active."""
         self._api.do("DELETE", f"/runs/{run_segment(run)}", idempotent=False)
+
+    def delete_runs(
+        self,
+        workflow: str | None = None,
+        state: str | Sequence[str] | None = None,
+        *,
+        since: datetime | None = None,
+        until: datetime | None = None,
+        params: Mapping[str, Any] | None = None,
+        backfill: str | None = None,
+        parent: AnyRun | None = None,
+        tags: str | Sequence[str] = (),
+        owners: str | Sequence[str] = (),
+        confirm: Callable[[RunsChanged], bool] | None = None,
+        on_progress: Callable[[RunsChanged], object] | None = None,
+    ) -> RunsChanged:
+        """Deletes all finished runs that match, and that you may delete, with their logs and
+        results. The parameters are those of `cancel_runs`.
+
+            client.delete_runs("words", "CANCELLED")
+        """
+        query = self._filters(workflow, state, since, until, params, backfill, parent, tags, owners)
+        return change_runs(self._api, "/runs:delete", query, confirm, on_progress)
+
+    def _filters(
+        self,
+        workflow: str | None,
+        state: str | Sequence[str] | None,
+        since: datetime | None,
+        until: datetime | None,
+        params: Mapping[str, Any] | None,
+        backfill: str | None,
+        parent: AnyRun | None,
+        tags: str | Sequence[str],
+        owners: str | Sequence[str],
+    ) -> dict[str, Any]:
+        """Returns the query that selects runs."""
+        query: dict[str, Any] = {
+            "workflow": workflow,
+            "state": state if state is None or isinstance(state, str) else list(state),
+            "since": utc_text(since),
+            "until": utc_text(until),
+            "backfill": backfill,
+            "tag": as_list(tags) or None,
+            "owner": as_list(owners) or None,
+            "parent": None if parent is None else self._id(parent),
+        }
+        for name, value in (params or {}).items():
+            query[f"param.{name}"] = (
+                value if isinstance(value, str) else encode_json(value).decode()
+            )
+        return query
 
     def _id(self, run: AnyRun) -> str:
         """Returns the full id of a run. Needed where several requests must be about the same run:

@@ -89,7 +89,8 @@ class WorkflowOperations(Operations):
     def pause_workflow(
         self, name: str, *, until: datetime | None = None, force: bool = False
     ) -> None:
-        """Pauses a workflow: new runs stay QUEUED until `resume_workflow`. Active runs continue.
+        """Pauses a workflow: until `resume_workflow`, new runs stay QUEUED, and runs that haven't
+        started a task are PAUSED. The others continue.
 
         `until` and `force` are as for `pause_schedule`."""
         query = {"until": utc_text(until), "force": force or None}

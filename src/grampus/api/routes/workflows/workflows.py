@@ -8,6 +8,7 @@ from typing import Annotated, Literal
 import msgspec
 from fastapi import Path, Query, Request, Response
 
+from grampus.api.backend import Backend
 from grampus.api.definitions.admission import admit
 from grampus.api.definitions.bundle_files import BundleFiles
 from grampus.api.definitions.file_changes import record_file_changes
@@ -24,6 +25,7 @@ from grampus.api.requests.bodies import BUNDLE_LIMIT, WORKFLOW_LIMIT, json_body
 from grampus.api.requests.label_filter import Owners, Tags, read_label_filter
 from grampus.api.requests.pauses import Force, Until, pause_until
 from grampus.api.requests.resumed_bodies import read_resumable
+from grampus.api.requests.run_filter import with_cancel_command
 from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import workflow_answer
 from grampus.api.rights.rights import TheRights, rights_of
@@ -45,6 +47,8 @@ from grampus.domain.required_version import describe_new_features, required_appl
 from grampus.errors import NotFound, Refused
 from grampus.ledger.date_states.summary import count_by_workflow
 from grampus.ledger.deployments.queries import read_origin
+from grampus.ledger.pauses.commands import PauseUnstarted
+from grampus.ledger.pauses.unstarted_runs import has_unstarted
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
     DeleteWorkflow,
@@ -56,6 +60,8 @@ router = new_router("/api/v1", wait_until_current, tags=["workflows"])
 
 
 Name = Annotated[str, Path(description="Name of the workflow.", max_length=64, examples=["hello"])]
+#: How many runs one command pauses.
+PAUSED_PER_STEP = 100
 Version = Annotated[
     int | None, Query(ge=1, le=2**31, description="Version to show. Default: the newest.")
 ]
@@ -164,7 +170,8 @@ async def get_workflow(
     "/workflows/{name}/pause",
     operation_id="pauseWorkflow",
     summary="Pause a workflow",
-    description="New runs wait as QUEUED until the workflow is resumed.",
+    description="Until the workflow is resumed, new runs wait as QUEUED, and runs that haven't"
+    " started a task as PAUSED.",
     responses=responses(*WRITES, "not-found", "conflict"),
 )
 async def pause_workflow(
@@ -174,7 +181,16 @@ async def pause_workflow(
         await pause_until(backend, "workflow", name, until, force=force)
     else:
         unwrap_answer(await backend.propose(PauseWorkflow(backend.clock.now(), name, paused=True)))
+    await _pause_unstarted(backend, name)
     return WorkflowPaused(name=name, paused=True)
+
+
+async def _pause_unstarted(backend: Backend, name: str) -> None:
+    """Takes steps, so that other writes get their turn. New runs are queued, so it ends."""
+    has_more = await backend.reads.query(has_unstarted, name)
+    while has_more:
+        command = PauseUnstarted(backend.clock.now(), name, PAUSED_PER_STEP)
+        has_more = unwrap_answer(await backend.propose(command)) == PAUSED_PER_STEP
 
 
 @router.post(
@@ -197,7 +213,10 @@ async def resume_workflow(backend: TheBackend, name: Name) -> WorkflowPaused:
     responses=responses(*WRITES, "not-found", "conflict"),
 )
 async def delete_workflow(backend: TheBackend, name: Name) -> None:
-    unwrap_answer(await backend.propose(DeleteWorkflow(backend.clock.now(), name)))
+    try:
+        unwrap_answer(await backend.propose(DeleteWorkflow(backend.clock.now(), name)))
+    except Refused as error:
+        raise Refused(with_cancel_command(str(error), name)) from None
 
 
 @router.put(

@@ -310,6 +310,18 @@ class RunStateAnswer(Answer):
     state: RunState
 
 
+class RunsChanged(Answer):
+    count: int = Field(description="How many runs were changed. In a dry run: how many match.")
+    workflows: list[str] = Field(description="The workflows of the runs that match.")
+    skipped: int = Field(description="How many were refused, as when a run has just ended.")
+    reason: str = Field(description="Why the first of those was refused, or empty.")
+    first: str | None = Field(
+        description="A cursor for this page. After a dry run, begin with it to leave out the runs"
+        " that were created since."
+    )
+    next: str | None = Field(description="The cursor for the next page, or null after the last.")
+
+
 class RetryAnswer(Answer):
     id: RunIdText
     round: int = Field(

@@ -30,6 +30,7 @@ from grampus.ledger.runs.apply.reruns.rounds import plan_round
 from grampus.ledger.runs.apply.rows.booking_rows import reset_restarts
 from grampus.ledger.runs.apply.rows.held_rows import end_hold_of, restart_timeout
 from grampus.ledger.runs.apply.rows.partial_rows import delete_partials
+from grampus.ledger.runs.apply.rows.paused_rows import forget_paused
 from grampus.ledger.runs.apply.rows.rerun_rows import link_child, unlink_children
 from grampus.ledger.runs.apply.rows.run_rows import (
     RunRow,
@@ -67,6 +68,7 @@ def pause_run(tx: RunTransaction, command: PauseRun) -> RunState | Refusal:
     if row is None:
         return _not_found(command.run)
     if row.state == RunState.PAUSED:
+        forget_paused(tx, row.id)
         return row.state
     if row.state != RunState.RUNNING:
         return Refusal("conflict", f"run {row.id} is {row.state}: only a RUNNING run is paused")
@@ -88,6 +90,7 @@ def resume_run(tx: RunTransaction, command: ResumeRun) -> RunState | Refusal:
         return Refusal("conflict", f"run {row.id} is {row.state}: only a PAUSED run is resumed")
     row = set_run_state(tx, row, RunState.RUNNING)
     end_hold_of(tx, row.id)
+    forget_paused(tx, row.id)
     expires = restart_timeout(tx, command.at, row)
     tx.emit(RunResumed, at=command.at, run=row.id, by=command.by, expires=expires or UNSET)
     mark_passing(tx, row)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
+from typing import Any
 
 import msgspec
 
@@ -28,6 +29,7 @@ from grampus.ledger.runs.queries.run_list import (
     NO_ENDPOINT,
     NO_PARENT,
     RunFilter,
+    SelectedRun,
     find_runs,
     only_visible,
 )
@@ -163,6 +165,20 @@ class RunQueries:
         """Returns runs with a `seq` below `before`, the newest first. Excludes runs of services,
         and runs that tasks of other runs have started, unless `wanted` names their workflow or
         their parent."""
+        gates: dict[str, Gate] = {}
+        rows = self._find_runs(RUN_ROWS, limit, before, wanted)
+        return [self._run_views.read(row, gates) for row in rows]
+
+    def select_runs(self, limit: int, before: int | None, wanted: RunFilter) -> list[SelectedRun]:
+        """Like `runs`, but reads much less of each."""
+        select = (
+            f"SELECT id, seq, workflow, tasks, 0, 0, {'params' if wanted.params else 0} FROM run"
+        )
+        return [SelectedRun(*row[:4]) for row in self._find_runs(select, limit, before, wanted)]
+
+    def _find_runs(
+        self, select: str, limit: int, before: int | None, wanted: RunFilter
+    ) -> list[tuple[Any, ...]]:
         if wanted.workflow is not None:
             only = ""
         elif wanted.has_unlisted:
@@ -179,9 +195,7 @@ class RunQueries:
             only = (only or "1") + only_labeled(wanted.labels, "workflow")
         if wanted.is_current:
             only = f"{only or 1} AND NOT {IS_REPLACED}"
-        rows = find_runs(self._db, RUN_ROWS, wanted, limit, before, only)
-        gates: dict[str, Gate] = {}
-        return [self._run_views.read(row, gates) for row in rows]
+        return find_runs(self._db, select, wanted, limit, before, only)
 
     def overview(self, visible: Visible = ALL_NAMES) -> OverviewView:
         """Returns the current state of all workflows."""

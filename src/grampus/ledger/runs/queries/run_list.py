@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 from msgspec import Struct
@@ -59,6 +59,13 @@ class RunFilter(Struct, frozen=True, kw_only=True):
 
 
 EVERY_RUN = RunFilter()
+
+
+class SelectedRun(NamedTuple):
+    id: str
+    seq: int
+    workflow: str
+    tasks: int
 
 
 #: SQL condition for runs of workflows without endpoints.
