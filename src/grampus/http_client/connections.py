@@ -111,10 +111,8 @@ class ConnectionPool:
         proxy. Raises ExchangeFailed.
         """
         connection = self._pop_idle(address) or self._connect(address, connect_timeout)
-        all_headers = dict(headers)
+        all_headers = {} if content is None else {"Content-Length": str(len(content))}
         target = urlsplit(address.url).path.rstrip("/") + target
-        if content is not None:
-            all_headers["Content-Length"] = str(len(content))
         try:
             with _translated_errors():
                 sock = connection.sock
@@ -128,7 +126,7 @@ class ConnectionPool:
                 try:
                     # A file object is sent in blocks, each of which has the whole timeout.
                     body = io.BytesIO(content) if isinstance(content, bytes) else content
-                    connection.request(method, target, body, all_headers)
+                    connection.request(method, target, body, {**all_headers, **headers})
                 except (BrokenPipeError, ConnectionResetError):
                     # A server may refuse a request before it has read all of it. Its response, with
                     # the reason, can still be read.

@@ -96,6 +96,7 @@ class Ledger:
         self._path = ":memory:" if path is None else str(path)
         self._db = Database.open(self._path, checksums=checksums)
         self._graphs = GraphCache()
+        self._writes = WriteGate(self._db)
         self._has_reported_wal = False
         #: Several entries share one transaction: see `one_transaction`.
         self._in_transaction = False
@@ -189,11 +190,12 @@ class Ledger:
         with nullcontext() if self._in_transaction else self._db.transaction():
             space = Keyspace(batch)
             tx = RunTransaction(batch, self._graphs, space, version, self._dispatcher)
-            series, gate = KeySeries(self._db), WriteGate(self._db)
+            series = KeySeries(self._db)
             for data in commands:
                 command = self._decode(index, data)
                 if type(command) is Once and version >= ONCE_VERSION:
-                    answers.append(gate.apply(command, partial(self._apply_inner, tx, series)))
+                    apply_inner = partial(self._apply_inner, tx, series)
+                    answers.append(self._writes.apply(command, apply_inner))
                 elif isinstance(command, RaiseVersion):
                     series.end()
                     # Events of the earlier commands of this entry are stored under the old version.

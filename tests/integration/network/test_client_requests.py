@@ -77,6 +77,7 @@ def test_a_start_that_nobody_answers_may_have_happened(script: Script, client: C
     with pytest.raises(OutcomeUnknown, match="before you repeat it: grampus run show") as lost:
         client.submit("w")
     assert str(lost.value).endswith(json.loads(script.asked[0].body)["id"])
+    script.shutdown()
     script.server_close()  # Now nobody can have received it.
     with pytest.raises(ServerUnreachable, match="no server responds") as refused:
         client.submit("w")

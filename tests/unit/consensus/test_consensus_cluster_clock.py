@@ -152,3 +152,13 @@ def test_a_lagging_server_lists_the_conditions_of_its_leader():
     assert leader.own().conditions is None
     late.replica.applied_index = 9
     assert late.newer_conditions(1) is None
+
+
+def test_deadlines_of_writes_follow_the_leader_even_if_nobody_is_outvoted():
+    follower, leader = Server(1, HOUR + 3_000), Server(2, HOUR)
+    run(follower, leader)
+    assert follower.clock.leader_now() == follower.wall
+    follower.vitals.clock.leader = lambda: leader.id
+    assert follower.clock.leader_now() == leader.wall
+    run(follower, ms=FRESH_MS)
+    assert follower.clock.leader_now() == follower.wall

@@ -23,6 +23,7 @@ _REQUEST_LINE = re.compile(
     rb"(GET|PUT|POST|DELETE) (/api/v1/(?:kv[/?:]|locks/)[!-~]{0,2000}) HTTP/1\.1\r\n"
 )
 _HEADER = re.compile(rb"([A-Za-z0-9-]+): ([!-~](?:[ -~]*[!-~])?)")
+_WRITE_LINE, _VALUE = b"\r\nGrampus-Write: ", re.compile(rb"[!-~](?:[ -~]*[!-~])?")
 _NOT_PLAIN = frozenset({b"transfer-encoding", b"expect", b"upgrade", b"content-range"})
 #: The headers that say nothing about the sender, and change from one request to the next.
 _CHANGING = (b"content-length", SEEN, IF_MATCH, IF_NONE_MATCH, WRITE)
@@ -42,6 +43,8 @@ class Head(Struct, frozen=True):
     headers: Headers
     #: Where the body starts.
     end: int
+    #: The value of the header `Grampus-Write`, which `headers` may lack.
+    write: bytes = b""
 
 
 class HeadReader:
@@ -58,12 +61,16 @@ class HeadReader:
         start = line.end()
         if (end := data.find(b"\r\n\r\n", start, _MAX_HEAD_BYTES)) < 0:
             return None
-        block = data[start:end]
+        # Our clients send it last, so that the other headers needn't be parsed again.
+        block, _, write = data[start:end].partition(_WRITE_LINE)
+        if not _VALUE.fullmatch(write):
+            block, write = data[start:end], b""
         if not hmac.compare_digest(block, self._last_block):
             self._last_block, self._last_parsed = block, _parse_headers(block)
         if self._last_parsed is None:
             return None
-        return Head(line[1], line[2], self._last_parsed, end + 4)
+        headers = self._last_parsed
+        return Head(line[1], line[2], headers, end + 4, headers.by_name.get(WRITE, write))
 
 
 def _parse_headers(block: bytes) -> Headers | None:

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import random
 import re
-import secrets
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
@@ -48,7 +48,7 @@ class ClientWrite:
         self._backend = backend
         self._id = bytes.fromhex(header[1])
         self._until, self.copy, self._deadline = int(header[2]), int(header[3]), int(header[4])
-        self.receipt = receipt or secrets.randbits(62) + 1
+        self.receipt = receipt or random.getrandbits(62) + 1
         #: Under the previous apply version, only this server checks the deadline.
         self.has_once = backend.reads.has_version(ONCE_VERSION)
         self._steps: dict[bytes, int] = {}

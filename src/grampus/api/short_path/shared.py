@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from grampus.api.dependencies import AppState
 from grampus.api.http.plain_connection import PlainConnection, start_task
-from grampus.api.http.plain_requests import SEEN, WRITE, Head, encode_chunk
+from grampus.api.http.plain_requests import SEEN, Head, encode_chunk
 from grampus.api.http.request_guard import RequestGuard
 from grampus.api.identity.authentication import Authenticator
 from grampus.api.identity.client_writes import read_write
@@ -44,10 +44,10 @@ def read_seen(head: Head, state: AppState) -> Seen | None:
 
 def as_write(head: Head, state: AppState, connection: PlainConnection, command: bytes) -> bytes:
     """Wraps a command as `client_writes` would. Raises Unusual for a late or repeated request."""
-    if (header := head.headers.by_name.get(WRITE)) is None:
+    if not head.write:
         return command
     now = state.backend.clock.leader_now()
-    write = read_write(state.backend, header.decode(), now, connection.receipt)
+    write = read_write(state.backend, head.write.decode(), now, connection.receipt)
     if write is None or write.copy > 1:
         raise Unusual
     connection.receipt = write.receipt

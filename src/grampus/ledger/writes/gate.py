@@ -32,19 +32,18 @@ _KEEP = "INSERT OR REPLACE INTO client_write_step (until, id, step, answer) VALU
 
 
 class WriteGate:
-    """The writes within one log entry."""
+    """The writes of one ledger."""
 
     def __init__(self, db: Database) -> None:
         self._db = db
-        self._has_swept = False
+        #: A copy of `writes_swept` in `meta`, once it has been read.
+        self._swept_at: int | None = None
 
     def apply(self, once: Once, apply_inner: Callable[[bytes], object]) -> object:
         db = self._db
         if once.at > once.deadline:
             return LATE
-        if not self._has_swept:
-            self._has_swept = True
-            self._sweep(once.at)
+        self._sweep(once.at)
         db.execute(_TAKE, (once.until, once.id, once.copy, once.receipt))
         if not db.changes():
             return SUPERSEDED
@@ -64,9 +63,11 @@ class WriteGate:
 
     def _sweep(self, now: int) -> None:
         db = self._db
-        swept = db.one("SELECT value FROM meta WHERE key = 'writes_swept'")
-        if swept is not None and abs(now - swept[0]) < SWEEP_INTERVAL_MS:
+        if self._swept_at is None:
+            (self._swept_at,) = db.one("SELECT value FROM meta WHERE key = 'writes_swept'") or (0,)
+        if abs(now - self._swept_at) < SWEEP_INTERVAL_MS:
             return
+        self._swept_at = now
         meta_rows.set_value(db, "writes_swept", now)
         for table in ("client_write", "client_write_step"):
             # The clock of the next leader may be behind.
