@@ -200,6 +200,7 @@ class LeaderServices:
         )
         self.report_writer = ReportWriter(self.proposer, self.clock)
         self.report_writer.check_unlisted = UnlistedTotals(queries).check
+        self.report_writer.has_version = queries.has_version
         attempts = config.data / "worker" / "attempts"
         self._log_store: AsyncLogStore | None = None
         self._log_repair: LogRepair | None = None

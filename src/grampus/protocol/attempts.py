@@ -305,6 +305,8 @@ class Report(Struct, frozen=True, array_like=True, tag="report"):
     read_tick: Annotated[str, Meta(max_length=20)] = ""
     #: The bytes of `files` that are there for files which nobody has listed.
     unlisted: Count = 0
+    #: The task has read `context().params`.
+    read_params: bool = False
 
 
 class Reports(Struct, frozen=True, array_like=True, tag="reports"):

@@ -27,7 +27,8 @@ from grampus.tasks.masking.cell_secrets import (
 from grampus.tasks.secret_values import held
 
 _NO_START = datetime.datetime.min
-_TICK_FIELDS = {"tick": "tick", "tick_end": "tick", "tick_start": "tick_start"}
+#: The name under which a read of each field is reported.
+_REPORTED = {"tick": "tick", "tick_end": "tick", "tick_start": "tick_start", "params": "params"}
 
 
 @dataclass(frozen=True)
@@ -90,22 +91,22 @@ class Context:
     if not TYPE_CHECKING:  # Type checkers would accept any attribute.
 
         def __getattribute__(self, name: str) -> Any:
-            """Tells the cluster that the task uses its tick, which no definition shows. Printing
-            the context isn't a use."""
-            if name in _TICK_FIELDS and sys._getframe(1).f_code.co_name != "__repr__":
+            """Tells the cluster that the task uses its tick or its params, which no definition
+            shows. Printing the context isn't a use."""
+            if name in _REPORTED and sys._getframe(1).f_code.co_name != "__repr__":
                 if LOCAL.get() is None:
-                    _report_tick(os.environ.get("GRAMPUS_METRICS", ""), _TICK_FIELDS[name])
+                    _report_read(os.environ.get("GRAMPUS_METRICS", ""), _REPORTED[name])
             return object.__getattribute__(self, name)
 
 
-@functools.lru_cache(maxsize=2)
-def _report_tick(stream: str, name: str) -> None:
+@functools.lru_cache(maxsize=3)
+def _report_read(stream: str, name: str) -> None:
     """Each attempt has its own stream, so the cache leaves it one line for each name."""
-    from grampus.domain.tracking.metric_lines import TICK_FIELD
+    from grampus.domain.tracking.metric_lines import PARAMS_FIELD, TICK_FIELD
     from grampus.tasks.reports.run_warnings import append_warning
 
     with suppress(OSError):
-        append_warning(stream, name, TICK_FIELD)
+        append_warning(stream, name, PARAMS_FIELD if name == "params" else TICK_FIELD)
 
 
 watch_fields(Context)

@@ -2449,6 +2449,7 @@ CREATE TABLE task_run (
     started INTEGER,                   -- When it first started, or NULL.
     ended INTEGER,                     -- When it ended, or NULL.
     mark TEXT NOT NULL DEFAULT '',     -- Who decided its state: `rule`, `hand`, `edit`, `cancel` or ''.
+    read_params INTEGER NOT NULL DEFAULT 0, -- 1 if it has read `context().params`.
     PRIMARY KEY (run, idx)
 ) WITHOUT ROWID;
 

@@ -4,10 +4,9 @@ import pytest
 
 from grampus.domain.flow.reused_results import (
     changed_params,
-    may_read_params,
     used_params,
 )
-from grampus.domain.workflow import Notebook, Python, Shell, Task
+from grampus.domain.workflow import Shell, Task
 
 TASK = Task("a", Shell("true"))
 
@@ -24,8 +23,3 @@ def test_params_differ_by_type_and_by_the_order_of_keys():
 )
 def test_a_change_concerns_only_the_tasks_that_use_the_param(command, used):
     assert used_params(Task("a", Shell(command)), ["x", "y"]) == used
-
-
-def test_code_can_read_params_without_a_template():
-    actions = Python("m:f"), Notebook("n.ipynb"), Shell("true")
-    assert [may_read_params(Task("a", each)) for each in actions] == [True, True, False]

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from grampus.domain.graph import references_of
-from grampus.domain.workflow import Notebook, Python, Task
+from grampus.domain.workflow import Task
 
 
 def changed_params(old: Mapping[str, Any], new: Mapping[str, Any]) -> list[str]:
@@ -24,8 +24,3 @@ def used_params(task: Task, changed: Sequence[str]) -> list[str]:
         return list(changed)
     used = references_of(task)
     return [name for name in changed if used.all_params or name in used.params]
-
-
-def may_read_params(task: Task) -> bool:
-    """Returns True if a task can also read params without a template, through `context()`."""
-    return isinstance(task.action, Python | Notebook)

@@ -6,11 +6,11 @@ task and arguments.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from grampus.domain.flow.calls import DRIVER, NOW, TIMER
-from grampus.domain.reruns.plan import SELECTED, Obstacle, Plan, Step
+from grampus.domain.reruns.plan import READS_CONTEXT, SELECTED, Obstacle, Plan, Step, stale_result
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import TaskState
 from grampus.domain.scalars.suggestions import did_you_mean
@@ -95,6 +95,16 @@ def plan_dynamic(earlier: EarlierHistory, tasks: Sequence[Task], selection: Sele
     steps = tuple(map(step_of, earlier.calls))
     obstacle = (None if heads else _cleanup(earlier, driver)) or _expired_result(earlier, steps)
     return Plan(steps, obstacle, cut if cuts else None)
+
+
+def find_stale_call(
+    plan: Plan, run: str, readers: Collection[str], changed: Sequence[str]
+) -> Obstacle | None:
+    """`readers` are the tasks that have read `context().params`, in which `changed` differ now."""
+    reused = (step.name.partition(".")[0] for step in plan.steps if step.action == "reuse")
+    if (name := next((each for each in reused if each in readers), None)) is None:
+        return None
+    return stale_result(name, READS_CONTEXT.format(", ".join(changed)), run)
 
 
 def _during_cancelled(calls: Sequence[RecordedCall], cut: int) -> set[int]:

@@ -15,7 +15,7 @@ from grampus.domain.flow.rules import FlowRules, TaskEnd
 from grampus.domain.graph import references_of
 from grampus.domain.reruns.dags import newly_expanded, setups_and_teardowns
 from grampus.domain.reruns.matching import Matches, is_expression
-from grampus.domain.reruns.plan import REUSE_HINT, SELECTED, Obstacle, Plan, Step
+from grampus.domain.reruns.plan import READS_CONTEXT, SELECTED, Obstacle, Plan, Step, stale_result
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import TaskState
 from grampus.domain.scalars.suggestions import did_you_mean
@@ -57,6 +57,8 @@ class EarlierGraph(NamedTuple):
     changed_params: Sequence[str]
     #: The run continues itself, so its approvals still count.
     in_place: bool = False
+    #: The tasks that have read `context().params`, and so may have used any of them.
+    readers: frozenset[int] = frozenset()
 
 
 #: A new task counts as done while the planner finds out what the selection alone covers.
@@ -228,7 +230,12 @@ class _Planner:
         return ""
 
     def _used_params(self, index: int) -> list[str]:
-        return used_params(self._tasks[index], self._earlier.changed_params)
+        return self._params_of(self._tasks[index], self._matches.same.get(index))
+
+    def _params_of(self, task: Task, there: int | None) -> list[str]:
+        """Returns the changed params that a task uses. `there` is its index in the earlier run."""
+        changed = self._earlier.changed_params
+        return list(changed) if there in self._earlier.readers else used_params(task, changed)
 
     def _reuse(self, index: int, there: int) -> Step:
         name, old = self._tasks[index].name, self._earlier.tasks[there]
@@ -241,7 +248,7 @@ class _Planner:
         if index in self._matches.edited:
             notes.append("its definition has changed")
             warning = f"{reuses}, although its definition has changed"
-        if used := ", ".join(used_params(old, self._earlier.changed_params)):
+        if used := ", ".join(self._params_of(old, there)):
             notes.append(f"it had a different {used}")
             warning = f"{reuses}, which had a different {used}"
         lacks_results = not self._outcomes[index].has_succeeded
@@ -350,13 +357,11 @@ class _Planner:
             return None
         for index, there in sorted(self._matches.same.items()):
             used = used_params(self._earlier.tasks[there], self._earlier.changed_params)
-            if used and self._step(index).action in ("reuse", "continue"):
-                name = self._tasks[index].name
-                text = (
-                    f"{name} uses {', '.join(used)}, which had a different value in run"
-                    f" {self._earlier.run}, so its result doesn't fit the new run"
-                )
-                return Obstacle(text, (name,), keep_hint=REUSE_HINT)
+            is_reader = there in self._earlier.readers
+            if (used or is_reader) and self._step(index).action in ("reuse", "continue"):
+                names = ", ".join(used or self._earlier.changed_params)
+                use = f"uses {names}" if used else READS_CONTEXT.format(names)
+                return stale_result(self._tasks[index].name, use, self._earlier.run)
         return None
 
     def _missing_checkpoints(self, steps: Sequence[Step]) -> Obstacle | None:

@@ -10,6 +10,7 @@ Action = Literal["reuse", "run", "continue", "stop", "drop"]
 SELECTED = "you selected it"
 
 REUSE_HINT = "To reuse the result anyway, pass --keep-results"
+READS_CONTEXT = "reads context().params with {}"
 _FROM = "--from"
 
 
@@ -50,6 +51,15 @@ class Obstacle(NamedTuple):
         names = ",".join(prefix + name for name in self.add)
         add_hint = f"To run {'them' if self.add[1:] else 'it'}, add {_FROM} {names}"
         return ". ".join(filter(None, (self.text, self.keep_hint, add_hint)))
+
+
+def stale_result(task: str, use: str, run: str) -> Obstacle:
+    """`use` says how the task uses the params that have changed."""
+    text = (
+        f"{task} {use}, which had a different value in run {run}, so its result doesn't fit the"
+        " new run"
+    )
+    return Obstacle(text, (task,), keep_hint=REUSE_HINT)
 
 
 def with_backfill_options(advice: str) -> str:

@@ -38,6 +38,8 @@ RETURNED_FIELD = "returned_paths"
 RENDERED_FIELD = "rendered_inputs"
 #: A line with this field says that the task has read its tick, and names the field of `context()`.
 TICK_FIELD = "read_tick"
+#: A line with this field says that the task has read `context().params`.
+PARAMS_FIELD = "read_params"
 #: A line with this field says that the attempt resumes from a checkpoint, so that steps which are
 #: only counted follow those of earlier attempts. Its value is the name of such a metric, or true
 #: for all whose first line has no step.
@@ -77,6 +79,7 @@ class StreamReader:
         self.stored_paths: dict[str, int] = {}
         #: `tick_start` if the task has read that, otherwise `tick` or "".
         self.read_tick = ""
+        self.read_params = False
         #: How many lines were not JSON objects, and the first names that gave no point.
         self.invalid_lines = 0
         self.skipped_names: dict[str, None] = {}
@@ -141,6 +144,8 @@ class StreamReader:
                 self.continued.add(given)
         elif name == TICK_FIELD and given in ("tick", "tick_start"):
             self.read_tick = max(self.read_tick, str(given))
+        elif name == PARAMS_FIELD and given == "params":
+            self.read_params = True
         elif name == RENDERED_FIELD and isinstance(given, list):
             return
         elif given is not None and len(self.skipped_names) < _MAX_REMARKS:

@@ -24,6 +24,8 @@ class AnnotateAttempt(Command, frozen=True, tag="annotate-attempt"):
     #: The ms until its Python function was called, if that was slow, and why it started cold.
     startup: int = 0
     cold_reason: str = ""
+    #: It has read `context().params`.
+    read_params: bool = False
 
 
 class RecordProcess(Command, frozen=True, tag="record-process"):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from grampus.domain.flow.elements import task_index
 from grampus.ledger.cache.entries import record_cache_use
 from grampus.ledger.run_warnings.commands import (
     AnnotateAttempt,
@@ -11,7 +12,7 @@ from grampus.ledger.run_warnings.commands import (
     RecordTransfers,
     WarnRun,
 )
-from grampus.ledger.runs.apply.rows import attempt_rows
+from grampus.ledger.runs.apply.rows import attempt_rows, param_readers
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
@@ -31,6 +32,10 @@ def annotate_attempt(tx: RunTransaction, command: AnnotateAttempt) -> bool:
         attempt_rows.set_startup(tx.db, command.startup, command.cold_reason, *key)
     if command.cache is not None and ended is None:
         record_cache_use(tx, *key, command.cache, command.cached)
+    if command.read_params:
+        param_readers.note_reader(tx.db, run, task_index(index))
+    if command.cache is not None and (source := command.cache.source):
+        param_readers.copy_reader(tx, (source, task_index(index)), run, task_index(index))
     for text in command.warnings:
         # Workers repeat their reports, so only the one that ends the attempt is counted.
         add_warning(tx, run, text, index=index, attempt=attempt, counts=ended is None)

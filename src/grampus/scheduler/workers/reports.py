@@ -16,6 +16,7 @@ from grampus.domain.cache.entries import CachedResult
 from grampus.domain.run import FINAL_ATTEMPT, AttemptState
 from grampus.domain.values.hash_lists import unpack_hashes
 from grampus.errors import GrampusError
+from grampus.ledger.apply_versions import READ_PARAMS_VERSION
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.commands import Command
 from grampus.ledger.datasets.commands import OfferChange
@@ -51,6 +52,8 @@ class ReportWriter:
         self.on_acknowledged: Callable[[int, list[int]], None] = lambda session, numbers: None
         #: Returns a report that has unlisted files as it is to be recorded.
         self.check_unlisted: Callable[[Report], Report] = lambda report: report
+        #: Returns True if the ledger has an apply version.
+        self.has_version: Callable[[int], bool] = lambda version: False
         self._proposer = proposer
         self._clock = clock
         #: Reports that are not proposed yet, each with its connection and the time of the reported
@@ -174,14 +177,15 @@ class ReportWriter:
             return None
         warnings = report.warnings
         is_success = report.state == AttemptState.SUCCEEDED
-        if not (warnings or report.image or report.cache or report.startup):
+        read_params = report.read_params and self.has_version(READ_PARAMS_VERSION)
+        if not (warnings or report.image or report.cache or report.startup or read_params):
             return None
         use, result = report.cache, None
         if is_success and use is not None and use.record and not use.source:
             result = CachedResult(report.output, report.summary, report.files, warnings)
         return AnnotateAttempt(
             self._clock.now(), report.session, report.n, warnings, report.image, use, result,
-            report.startup, report.cold_reason,
+            report.startup, report.cold_reason, read_params,
         )  # fmt: skip
 
     def _command(self, report: Report | ReportHealth, when: int) -> ReportAttempt | ReportHealth:

@@ -222,6 +222,7 @@ class Attempts:
         stderr: int = 0,
         transfers: Transfers | None = None,
         read_tick: str = "",
+        read_params: bool = False,
         unlisted: int = 0,
     ) -> None:
         """Removes a live attempt and creates its final report. `ended` is the notice of the warden,
@@ -260,6 +261,7 @@ class Attempts:
             usage=usage_of(attempt, ended),
             transfers=add_transfers(attempt.record.transfers, transfers),
             read_tick=read_tick,
+            read_params=read_params,
             unlisted=unlisted,
         )
 
@@ -287,6 +289,7 @@ class Attempts:
         usage: Usage | None = None,
         transfers: Transfers | None = None,
         read_tick: str = "",
+        read_params: bool = False,
         unlisted: int = 0,
     ) -> None:
         """Creates the final report of number `n`, which is not live (any more). `stderr` is the
@@ -318,6 +321,7 @@ class Attempts:
             usage=usage,
             transfers=transfers,
             read_tick=read_tick,
+            read_params=read_params,
             unlisted=unlisted,
         )
         if ended is not None:

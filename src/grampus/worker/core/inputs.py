@@ -192,6 +192,7 @@ class ResultRead(Struct, frozen=True):
     read_tick: str = ""
     transfers: Transfers | None = None
     unlisted: int = 0
+    read_params: bool = False
 
     def as_failure(self, error: str, exception: tuple[str, ...] = ()) -> ResultRead:
         """Returns the result of an attempt that fails although its process has succeeded."""

@@ -198,6 +198,7 @@ class WardenState:
             cache=read.cache,
             transfers=read.transfers,
             read_tick=read.read_tick,
+            read_params=read.read_params,
             unlisted=read.unlisted,
             datasets=read.datasets if state is AttemptState.SUCCEEDED else (),
             partitioned=read.partitioned if state is AttemptState.SUCCEEDED else (),

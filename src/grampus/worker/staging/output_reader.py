@@ -234,7 +234,7 @@ class OutputReader:
             summary = await asyncio.to_thread(self._tracking.summary, staged.stem, stream)
             warnings += [*find_omissions(stream, summary), *stream.warnings]
             read = replace(read, summary=summary if summary.metrics or summary.params else None)
-            read = replace(read, read_tick=stream.read_tick)
+            read = replace(read, read_tick=stream.read_tick, read_params=stream.read_params)
         losses, record = [*staged.losses, *stream.losses], staged.folder_record
         losses += self._repeated_draws(staged, stream) if ended.exit == 0 else ()
         if staged.masks is not None:

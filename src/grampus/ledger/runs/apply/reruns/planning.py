@@ -11,7 +11,12 @@ from grampus.domain.flow.elements import element_name, task_index
 from grampus.domain.flow.reused_results import changed_params
 from grampus.domain.flow.rules import TaskEnd
 from grampus.domain.reruns.dags import with_task_names
-from grampus.domain.reruns.dynamic import EarlierHistory, RecordedCall, plan_dynamic
+from grampus.domain.reruns.dynamic import (
+    EarlierHistory,
+    RecordedCall,
+    find_stale_call,
+    plan_dynamic,
+)
 from grampus.domain.reruns.graphs import EarlierGraph, Outcome, plan_graph
 from grampus.domain.reruns.matching import Matches, match_tasks
 from grampus.domain.reruns.plan import Obstacle, Plan, describe_cancelled
@@ -20,6 +25,7 @@ from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.ledger.runs.apply.expired_inputs import read_expired
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND, BY_RULE
 from grampus.ledger.runs.apply.rows.booking_rows import read_checkpoints
+from grampus.ledger.runs.apply.rows.param_readers import find_readers
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.dataset_flow.ordering import (
     FindGraph,
@@ -78,16 +84,22 @@ def plan_rerun(db: Database, find_graph: FindGraph, rerun: Rerun) -> Plan:
         )
         return Plan(obstacle=Obstacle(f"{text}. Start over: grampus run start --like {source}"))
     selection = with_task_names(selection, graph.tasks)
+    changed = read_changed_params(db, rerun)
+    readers = find_readers(db, source) if changed else frozenset[int]()
     if graph.is_dynamic:
         history = read_history(db, source)._replace(in_place=in_place)
         plan = plan_dynamic(history, graph.tasks, selection)
+        if plan.obstacle is None and not selection.keeps_results:
+            names = {before.tasks[index].name for index in readers}
+            plan = plan._replace(obstacle=find_stale_call(plan, source, names, changed))
     else:
         earlier = EarlierGraph(
             source,
             before.tasks,
             _read_outcomes(db, source),
-            read_changed_params(db, rerun),
+            changed,
             in_place,
+            readers,
         )
         ordering = ordering_of(db, find_graph, rerun)
         rules = graph.rules if ordering is None else ordering.rerun_rules

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, task_index
-from grampus.domain.flow.reused_results import may_read_params
 from grampus.domain.reason_codes import ReasonCode
 from grampus.domain.reruns.dags import with_task_names
 from grampus.domain.reruns.plan import Plan
@@ -14,8 +13,9 @@ from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND
 from grampus.ledger.runs.apply.reruns.checkpoints import inherit_checkpoints
 from grampus.ledger.runs.apply.reruns.dags import copy_endings, keep_timetable
 from grampus.ledger.runs.apply.reruns.mapped_groups import forget_dependent_elements
-from grampus.ledger.runs.apply.reruns.planning import Rerun, read_changed_params
+from grampus.ledger.runs.apply.reruns.planning import Rerun
 from grampus.ledger.runs.apply.rows.booking_rows import copy_files, delete_of_elements
+from grampus.ledger.runs.apply.rows.param_readers import copy_reader
 from grampus.ledger.runs.apply.rows.rerun_rows import link_child, read_children
 from grampus.ledger.runs.apply.rows.run_rows import finish_tasks, read_run
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning, copy_warnings
@@ -49,17 +49,12 @@ def reuse_tasks(tx: RunTransaction, at: int, run: str, rerun: Rerun, plan: Plan)
         if rerun.before.has_datasets or index in rerun.graph.starts:
             copy_left(tx, (rerun.source, there), run, index)
         copy_warnings(tx, (rerun.source, there), run, index)
+        copy_reader(tx, (rerun.source, there), run, index)
         if warning := plan.steps[index].warning:
             add_warning(tx, run, warning, index=index)
     again = set(range(len(rerun.graph.tasks))) - reused.keys()
     forget_dependent_elements(tx.db, run, rerun.graph, again, kept.keys() - reused.keys())
     inherit_checkpoints(tx, at, run, rerun, plan)
-    unsure = [
-        plan.steps[index].name
-        for index in kept
-        if not plan.steps[index].warning and may_read_params(rerun.graph.tasks[index])
-    ]
-    warn_of_params(tx, run, rerun.source, unsure, read_changed_params(tx.db, rerun))
 
 
 def copy_outcomes(
@@ -100,19 +95,6 @@ def copy_output(tx: RunTransaction, source: tuple[str, int], run: str, index: in
         " SELECT ?, ?, encoding, data, blob, size FROM output WHERE run = ? AND task = ?",
         (run, index, *source),
     )
-
-
-def warn_of_params(
-    tx: RunTransaction, run: str, source: str, tasks: list[str], changed: list[str]
-) -> None:
-    """`tasks` are reused, and could have read the `changed` params without naming them."""
-    if tasks and changed:
-        names = ", ".join(tasks[:5]) + (", …" if len(tasks) > 5 else "")
-        text = (
-            f"reuses the results of {names} from run {source}, which had a different"
-            f" {', '.join(changed)}. This only matters if they read it from context().params"
-        )
-        add_warning(tx, run, text)
 
 
 def _copy_elements(tx: RunTransaction, source: tuple[str, int], run: str, index: int) -> None:

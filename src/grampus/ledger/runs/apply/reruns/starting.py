@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from grampus.domain.reruns.selection import Selection
+from grampus.ledger.apply_versions import READ_PARAMS_VERSION
 from grampus.ledger.runs.apply.datasets.publishing import (
     take_over_drafts,
     warn_of_replaced,
@@ -15,15 +16,17 @@ from grampus.ledger.runs.apply.reruns.planning import (
     read_changed_params,
     refusal_for,
 )
-from grampus.ledger.runs.apply.reruns.reused_tasks import reuse_tasks, warn_of_params
+from grampus.ledger.runs.apply.reruns.reused_tasks import reuse_tasks
 from grampus.ledger.runs.apply.rows.rerun_rows import path_of
 from grampus.ledger.runs.apply.rows.run_rows import read_run
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.runs import Part
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.dataset_flow.drafts import line_of
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.previous_release.unseen_params import describe_unseen_params
 
 
 def prepare_rerun(
@@ -60,11 +63,12 @@ def prepare_rerun(
             warn_of_replaced(tx, run, source)
         if graph.is_dynamic:
             offer_calls(tx.db, run, rerun, plan)
-            calls = (step for step in plan.steps if step.action == "reuse" and step.earlier)
-            tasks = list(dict.fromkeys(step.name.partition(".")[0] for step in calls))
-            warn_of_params(tx, run, source, tasks, read_changed_params(tx.db, rerun))
         else:
             reuse_tasks(tx, at, run, rerun, plan)
+        if tx.version < READ_PARAMS_VERSION:
+            changed = read_changed_params(tx.db, rerun)
+            if text := describe_unseen_params(graph, plan, source, changed):
+                add_warning(tx, run, text)
 
     running = (step.name for step in plan.steps if step.action in ("run", "continue"))
     return Part(",".join(selection.names) or next(running, graph.tasks[0].name), source, take_over)
