@@ -28,11 +28,13 @@ TRIAL_HINT = "; to run a file without publishing it: --trial"
 _MAX_NOTEBOOKS = 20
 
 
-def publish(client: Client, loaded: Sequence[Loaded], hint: str = "") -> list[Applied]:
+def publish(
+    client: Client, loaded: Sequence[Loaded], hint: str = "", *, to_start: bool = False
+) -> list[Applied]:
     """Publishes all workflows and services, or none. `hint` is appended to the message of the last
-    one if it has a new version."""
+    one if it has a new version. With `to_start`, none may replace production."""
     before = [_before(client, each) for each in loaded]
-    answers = client.apply_all(loaded)
+    answers = client._apply_to_start(loaded) if to_start else client.apply_all(loaded)
     with suppress(GrampusError):  # They are published anyway.
         client._record_origins(loaded, answers)
     for each, was, applied in zip(loaded, before, answers, strict=True):

@@ -11,9 +11,11 @@ AFTER_ALERT_VERSION = 16  # A task whose run an alert has started can send any c
 RELEASING_VERSION = 16  # Whatever is deleted lists its blobs as released.
 ONCE_VERSION = 16  # A client's write is applied at most once, and not after its deadline.
 UNSTARTED_RUNS_VERSION = 16  # A workflow's pause also holds runs that haven't started a task.
+PRODUCTION_VERSION = 16  # Neither a started file nor a project's namesake replaces production.
 
 #: The apply version that brings a command, by its tag.
 NEW_COMMANDS: dict[str, int] = {
+    "apply-to-start": 16,
     "pause-unstarted": 16,
 }
 #: The apply version that brings a field of an older command, by the command's tag and the field's

@@ -64,7 +64,7 @@ def test_it_also_hides_the_secret_files_of_work_without_a_team(tmp_path):
         env = {"KEY": "{{ secrets.key | file }}"}
         holder = start("holder", shell="grep -q admins $KEY && echo $KEY && sleep 99", env=env)
         path = until(lambda: "".join(each.text for each in client.logs(holder))).strip()
-        reader = start("etl_a", shell=f"ls -d {path} && ! cat {path}")
+        reader = start("etl_reader", shell=f"ls -d {path} && ! cat {path}")
         assert client.wait(reader, PATIENCE).state == "SUCCEEDED"
 
         client.set_isolation("off")

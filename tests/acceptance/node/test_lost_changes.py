@@ -38,7 +38,7 @@ def run(ground, client, tmp_path, dynamic):
         name = f"flow_{int(dynamic)}"
         if body:
             write_project(tmp_path, top + declare(name, body, dynamic))
-            deployed = ground.cli("deploy", str(tmp_path))
+            deployed = ground.cli("deploy", str(tmp_path), "--take-over")
             assert deployed.returncode == 0, deployed.stderr
         ended = client.wait(client.start(name), timeout=120)
         assert ended.state == state, ended.failure

@@ -187,8 +187,10 @@ def test_a_cached_batch_does_not_depend_on_unused_files(client, tmp_path):
 @pytest.mark.rotates("dynamic", "reuse")
 @pytest.mark.parametrize(("dynamic", "reuse"), [(False, False), (True, False), (False, "run")])
 def test_elements_draw_different_numbers_or_fail(client, tmp_path, dynamic, reuse):
+    (folder := tmp_path.parent / "seeded").mkdir(exist_ok=True)  # All cases publish one name.
+
     def run(top):
-        (file := tmp_path / "seeded_flows.py").write_text(SEEDED % (top, dynamic, reuse))
+        (file := folder / "seeded_flows.py").write_text(SEEDED % (top, dynamic, reuse))
         return client.wait(client.start(file).id, timeout=120)
 
     assert "same random numbers" in run("numpy.random.seed(0)").reason

@@ -17,6 +17,7 @@ from tests.promises.ledger_logs import Log, logs_of_tests, read_logs, tag_of
 TESTS = Path(__file__).parents[2]
 #: Tests of what the ledger has learned since the last release. Their logs are replayed too.
 UNRELEASED = [
+    "unit/ledger/test_ledger_started_files.py",
     "unit/ledger/test_ledger_unstarted_runs.py",
 ]
 SEEDS = ("1", "2", "3", "4")

@@ -2395,6 +2395,14 @@ CREATE TABLE source_pool (
     PRIMARY KEY (pool, source)
 ) WITHOUT ROWID;
 
+-- What tells a project from others with the same name (`namesakes.py`).
+-- Owner: ledger/deployments/
+CREATE TABLE source_repository (
+    source TEXT PRIMARY KEY,           -- The name of the project.
+    first_commits TEXT NOT NULL,       -- Separated by spaces; '' if they aren't known.
+    folder TEXT                        -- Its folder in the repository; NULL if that isn't known.
+) STRICT, WITHOUT ROWID;
+
 -- The alert rules that a project declares.
 -- Owner: ledger/deployments/
 CREATE TABLE source_rule (
@@ -2413,6 +2421,13 @@ CREATE TABLE staged_part (
     data BLOB NOT NULL,                -- The part.
     PRIMARY KEY (id, number)
 ) STRICT;
+
+-- The workflows that were last published by starting their file (`started_files.py`).
+-- Owner: ledger/deployments/
+CREATE TABLE started_from (
+    workflow TEXT PRIMARY KEY,         -- The name of the workflow.
+    folder TEXT NOT NULL               -- Identifies the project or folder of that file.
+) STRICT, WITHOUT ROWID;
 
 -- The runs that a task has started, through the API or with an event.
 -- Owner: ledger/runs/

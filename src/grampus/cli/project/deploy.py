@@ -32,7 +32,11 @@ Prune = Annotated[
     bool, typer.Option("--prune", help="Delete what the project deployed and no longer has.")
 ]
 TakeOver = Annotated[
-    bool, typer.Option("--take-over", help="Accept workflows that belong to another project.")
+    bool,
+    typer.Option(
+        "--take-over",
+        help="Accept another project's workflows, or replace a project with the same name.",
+    ),
 ]
 Confirmed = Annotated[
     bool,

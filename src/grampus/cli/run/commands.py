@@ -155,7 +155,8 @@ def start(
     """Start a run of a workflow and print its ID.
 
     A file is published first: it becomes the newest version, and its schedule applies from then on.
-    With --trial, it runs without being published.
+    If the published version was deployed, applied, or started from another folder, the file has to
+    be the same. With --trial, any file runs without being published.
 
     --like RUN copies the params of that run. Params that had their default get the default for the
     new tick. Add --from TASK to start in the middle with the newest version, for example after you
@@ -224,7 +225,9 @@ def start(
             if not trial:
                 from grampus.cli.publishing import TRIAL_HINT, publish
 
-                *_, applied = publish(client, [*loaded.started(), loaded], TRIAL_HINT)
+                *_, applied = publish(
+                    client, [*loaded.started(), loaded], TRIAL_HINT, to_start=True
+                )
                 name, version = applied.name, applied.version
         elif texts:
             params = values_for(definition(client, name, version), texts)

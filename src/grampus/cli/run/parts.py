@@ -66,7 +66,7 @@ def start_like(
                 loaded, params, key=key, priority=priority, tick=tick, like=source, task=first,
                 keep_results=keep_results, fresh=fresh,
             )  # fmt: skip
-        version = publish(client, [*loaded.started(), loaded])[-1].version
+        version = publish(client, [*loaded.started(), loaded], to_start=True)[-1].version
     else:
         if source.trial and version is None:
             note(

@@ -11,6 +11,19 @@ SOURCE_FORMAT = "letters, digits, _, . and -, at most 64"
 TEXT_LIMIT = 200
 #: How many earlier commits a deployment names, and its source remembers.
 MAX_ANCESTORS = 250
+#: How many first commits a deployment names. Merging another history adds one.
+MAX_FIRST_COMMITS = 20
+#: In a request that publishes a file only to start it, this header identifies the file's folder.
+STARTED_FROM_HEADER = "Grampus-Started-From"
+
+
+class Repository(Struct, frozen=True, kw_only=True):
+    """What tells a project from others with the same name."""
+
+    #: The commits without a parent, the oldest last. A shallow clone knows none.
+    first_commits: tuple[str, ...] = ()
+    #: The project's folder in the repository; None without git.
+    folder: str | None = None
 
 
 class Checkout(Struct, frozen=True, kw_only=True):

@@ -8,7 +8,7 @@ from msgspec import UNSET, Struct, UnsetType
 from msgspec.structs import asdict, astuple, replace
 
 from grampus.domain.definition.file_dates import FileChanges
-from grampus.domain.definition.origin import Checkout
+from grampus.domain.definition.origin import Checkout, Repository
 from grampus.ledger.alerts.commands import AddAlertRule, AddLabeledAlertRule
 from grampus.ledger.commands import Command, needed_version, without_unused_fields
 from grampus.ledger.pools.commands import SetPool
@@ -52,6 +52,8 @@ class Deployment(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     rates: dict[str, str] | UnsetType = UNSET
     #: Workflows that aren't gone, although they aren't among the members.
     skipped: tuple[str, ...] | UnsetType = UNSET
+    #: Unset for a rollback, and below `PRODUCTION_VERSION`. Then a namesake isn't refused.
+    repository: Repository | UnsetType = UNSET
 
 
 class Deploy(Command, frozen=True, tag="deploy"):
@@ -104,6 +106,17 @@ class ApplyFromProject(Command, frozen=True, tag="apply-from-project"):
     project: str
     file: str
     member: Member
+
+
+class ApplyToStart(Command, frozen=True, tag="apply-to-start"):
+    """Publishes the definition of a file that somebody starts, unless that would replace
+    production. It can be in the list of a `PublishAll`. Answers like `member`."""
+
+    at: int
+    name: str
+    #: Identifies the file's project or folder.
+    folder: str
+    member: Member | ApplyFromProject
 
 
 class RecordOrigin(Command, frozen=True, tag="record-origin"):

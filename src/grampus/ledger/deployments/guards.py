@@ -32,6 +32,13 @@ def _descends(deployment: Deployment, last: Deployed) -> bool:
     return deployment.ancestors is not UNSET and last.commit in deployment.ancestors
 
 
+def has_common_history(deployment: Deployment, last: Deployed) -> bool:
+    """Returns True if its commit is known to be the deployed one, or to come before or after it."""
+    commit = deployment.checkout.commit
+    is_known = bool(commit) and commit in (last.commit, *last.earlier.split())
+    return is_known or deployment.older or _descends(deployment, last)
+
+
 def _is_older(deployment: Deployment, last: Deployed) -> bool:
     """Ancestry decides first, because the time of a commit comes from its author's clock."""
     if _descends(deployment, last):

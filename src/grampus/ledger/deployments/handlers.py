@@ -31,6 +31,7 @@ from grampus.ledger.deployments.dataset_owners import DatasetOwners
 from grampus.ledger.deployments.gone import describe, leave, list_gone, settle_members
 from grampus.ledger.deployments.kept_dates import KeptDates
 from grampus.ledger.deployments.members import apply_member
+from grampus.ledger.deployments.namesakes import refuse_namesake, remember_repository, why_unrelated
 from grampus.ledger.publishing.commands import Member
 from grampus.ledger.publishing.handlers import apply_members, take_parts
 from grampus.ledger.runs.apply.rows.pause_rows import Pause, set_end
@@ -83,6 +84,10 @@ def _apply(tx: RunTransaction, at: int, deployment: Deployment) -> Outcome:
     gone = [name for name in gone if name not in dates.renamed]
     if deployment.restores is not UNSET:
         return _roll_back(tx, at, deployment, last, gone, dates)
+    unrelated = why_unrelated(db, deployment, last, before, {*before} - {*gone})
+    if unrelated and not deployment.take_over:
+        return Outcome([], [], [refuse_namesake(source, unrelated)])
+    remember_repository(db, deployment, is_new=bool(unrelated) or not before)
     replaced = history.read_members(db, declared.union(before, dates.renamed))
     were_gone = list_gone(tx, replaced)
     found = list(settings.set_pools(tx, deployment))
@@ -120,16 +125,17 @@ def _apply(tx: RunTransaction, at: int, deployment: Deployment) -> Outcome:
     changes_members = has_left or any(each.created or each.changes for each in published)
     has_changed = changes_members or any(each.change not in ("same", "gone") for each in others)
     if has_changed:
-        refusals += [*guards.check_order(deployment, last), *guards.check_age(deployment, last)]
+        refusals += guards.check_order(deployment, last)
+        refusals += () if unrelated else guards.check_age(deployment, last)
         _remember(tx, source, last, replaced, were_gone, others, changes_members)
-    if has_changed or guards.is_newer(deployment, last):
+    if has_changed or unrelated or guards.is_newer(deployment, last):
         checkout = deployment.checkout
         db.execute(
             "INSERT OR REPLACE INTO source (name, number, commit_id, committed_at)"
             " VALUES (?, ?, ?, ?)",
             (source, last.number + has_changed, checkout.commit, checkout.committed_at),
         )
-        earlier = guards.earlier_commits(deployment, last)
+        earlier = guards.earlier_commits(deployment, guards.Deployed() if unrelated else last)
         db.execute("UPDATE source SET earlier = ? WHERE name = ?", (earlier, source))
     return Outcome(members, others, refusals)
 

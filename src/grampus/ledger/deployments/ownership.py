@@ -9,10 +9,11 @@ import msgspec
 
 from grampus.ledger.commands import Refusal
 from grampus.ledger.dates.renaming import find_old_name
-from grampus.ledger.deployments.commands import ApplyFromProject
+from grampus.ledger.deployments.commands import ApplyFromProject, ApplyToStart
 from grampus.ledger.deployments.dataset_owners import DatasetOwners
 from grampus.ledger.deployments.gone import bring_back
 from grampus.ledger.deployments.members import apply_member
+from grampus.ledger.deployments.started_files import apply_to_start
 from grampus.ledger.publishing.commands import Member, PublishAll
 from grampus.ledger.publishing.handlers import publish_all
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -20,15 +21,17 @@ from grampus.ledger.runs.commands import ApplyWorkflow
 from grampus.ledger.runs.former_names import find_heir
 from grampus.ledger.services.commands import ApplyService
 
-_DECODER = msgspec.msgpack.Decoder(list[Member | ApplyFromProject])
+_DECODER = msgspec.msgpack.Decoder(list[Member | ApplyFromProject | ApplyToStart])
 _OWNER = "SELECT source, file FROM source_member WHERE workflow = ?"
 
 
 def apply_guarded(
     tx: RunTransaction,
-    command: Member | ApplyFromProject,
+    command: Member | ApplyFromProject | ApplyToStart,
     owners: DatasetOwners | None = None,
 ) -> object:
+    if isinstance(command, ApplyToStart):
+        return apply_to_start(tx, command, lambda member: apply_guarded(tx, member, owners))
     member, project, file = command, "", ""
     if isinstance(command, ApplyFromProject):
         member, project, file = command.member, command.project, command.file
@@ -50,7 +53,7 @@ def apply_guarded(
 def publish_guarded(tx: RunTransaction, command: PublishAll) -> object:
     owners = DatasetOwners(tx)
 
-    def apply(tx: RunTransaction, member: Member | ApplyFromProject) -> object:
+    def apply(tx: RunTransaction, member: Member | ApplyFromProject | ApplyToStart) -> object:
         if isinstance(member, ApplyWorkflow):
             return apply_member(tx, member)
         return apply_guarded(tx, member, owners)

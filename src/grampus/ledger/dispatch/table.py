@@ -386,6 +386,7 @@ CONTAINERS: dict[type[Any], Handler] = {
     date_commands.FireDate: window_handlers.fire_with_window,
     dependents.WithDependents: partial(guard_real_data, apply_with_dependents),
     deployments.ApplyFromProject: apply_guarded,
+    deployments.ApplyToStart: apply_guarded,
     deployments.Deploy: deploy,
     deployments.RollBackWorkflow: roll_back_workflow,
     elastic.ForgetWorker: elastic_handlers.forget_worker,

@@ -85,8 +85,8 @@ def trial_commands(id: str, group: TrialGroup) -> list[Command]:
 def publish_commands(
     at: int, id: str, members: Sequence[Command], *, dry_run: bool = False
 ) -> list[Command]:
-    """Returns the commands that publish `members`, in order. Each is a `Member`, or an
-    `ApplyFromProject`."""
+    """Returns the commands that publish `members`, in order. Each is a `Member`, an
+    `ApplyFromProject` or an `ApplyToStart`."""
     staged, last = split_into_parts(at, id, without_unused_fields(members))
     return [*staged, PublishAll(at, id, len(staged), last, dry_run, needed_version(members))]
 

@@ -8,7 +8,13 @@ import shlex
 import subprocess
 from pathlib import Path
 
-from grampus.domain.definition.origin import MAX_ANCESTORS, TEXT_LIMIT, Checkout
+from grampus.domain.definition.origin import (
+    MAX_ANCESTORS,
+    MAX_FIRST_COMMITS,
+    TEXT_LIMIT,
+    Checkout,
+    Repository,
+)
 from grampus.errors import UsageError
 
 _TIMEOUT_S = 60
@@ -157,6 +163,18 @@ def list_ancestors(folder: Path, commit: str, deployed: str) -> list[str]:
     found += re.findall(r"^parent (\w+)$", header, re.MULTILINE)
     found += (_git(folder, "rev-list", "--skip=1", f"-n{MAX_ANCESTORS}", commit) or "").split()
     return list(dict.fromkeys(found))[:MAX_ANCESTORS]
+
+
+def read_repository(folder: Path, commit: str) -> Repository:
+    """Returns what tells the project in `folder` from others. `commit` is its present one."""
+    options = ("--is-shallow-repository", "--show-prefix")
+    if not (commit and (text := _git(folder, "rev-parse", *options))):
+        return Repository()
+    is_shallow, _, prefix = text.partition("\n")
+    # In a shallow clone, the oldest commits only seem to have no parents.
+    first = "" if is_shallow != "false" else _git(folder, "rev-list", "--max-parents=0", commit)
+    commits = tuple((first or "").split()[-MAX_FIRST_COMMITS:])
+    return Repository(first_commits=commits, folder=_clean(prefix))
 
 
 def ignored_paths(folder: Path) -> frozenset[str]:

@@ -28,6 +28,7 @@ from grampus.sdk.checkout.git import (
     is_ancestor,
     list_ancestors,
     read_checkout,
+    read_repository,
 )
 from grampus.sdk.deploying.airflow.dags import Dags
 from grampus.sdk.deploying.reading import check_gone, load_project
@@ -94,6 +95,8 @@ def deploy(
         "ancestors": list_ancestors(project.root, checkout.commit, source.commit),
         "whole": bool(file.workflows),
     }  # fmt: skip
+    if source.takes_repository:
+        options["repository"] = read_repository(project.root, checkout.commit)
     if not prune:
         options["skipped"] = _find_skipped(project, loaded, dags, gone)
     files = [as_text(project.name_of(each.source)) for each in loaded]

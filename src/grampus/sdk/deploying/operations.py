@@ -51,7 +51,8 @@ class DeploymentOperations(WorkflowOperations):
         `source`: its name, in place of the one in `grampus.yaml`.
         `dry_run`: returns the plan with the differences, and changes nothing.
         `prune`: deletes what the project has deployed and no longer declares.
-        `take_over`: accepts workflows that belong to another project.
+        `take_over`: accepts workflows that belong to another project, and replaces an unrelated
+            project with the same name.
         `yes`: deploys an older commit, prunes even where that looks like a mistake, and sends new
             files without calling `on_new_files`.
         `skip_refused`: leaves out the Airflow DAGs that can't be deployed.

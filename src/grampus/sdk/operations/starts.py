@@ -57,7 +57,9 @@ class StartOperations(WorkflowOperations, RunOperations):
             run = client.start("words", {"title": "a whale"}, wait=True)
 
         `workflow`: a published workflow's name, a workflow function, or the `pathlib.Path` of a
-            file with one workflow. A function or file is applied first.
+            file with one workflow. A function or file is published first. If the published version
+            was deployed, applied, or started from another folder, they have to be the same, or this
+            raises Refused.
         `params`: values by name. You can omit params that have a default.
         `key`: an idempotency key. Starting again with the same key returns the same run, or raises
             Refused if anything else differs.
@@ -85,7 +87,7 @@ class StartOperations(WorkflowOperations, RunOperations):
                     loaded, params, key=key, priority=priority, tick=tick, fresh=fresh
                 )
             else:
-                *_, applied = self.apply_all([*loaded.started(), loaded])
+                *_, applied = self._apply_to_start([*loaded.started(), loaded])
                 workflow, version = applied.name, applied.version
         if started is None:
             name = str(workflow)

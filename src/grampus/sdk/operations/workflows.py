@@ -50,6 +50,13 @@ class WorkflowOperations(Operations):
         """Like `apply_all`, for one workflow or service."""
         return self.apply_all([loaded])[0]
 
+    def _apply_to_start(self, loaded: Sequence[Loaded]) -> list[Applied]:
+        """Like `apply_all`, but raises Refused if that would replace a version that was deployed,
+        applied, or started from another folder."""
+        from grampus.sdk.publishing.publish import publish
+
+        return publish(self._transport, loaded, to_start=True)
+
     def _store_bundle(self, loaded: Loaded) -> None:
         """Uploads the bundle of a workflow, unless the server has it already."""
         from grampus.sdk.publishing.server import Server

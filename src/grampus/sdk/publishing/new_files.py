@@ -40,6 +40,7 @@ class Source(Struct):
     number: int
     commit: str
     members: list[Member]
+    takes_repository: bool = False
 
 
 class Deployed(Protocol):

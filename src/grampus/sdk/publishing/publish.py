@@ -29,12 +29,15 @@ from grampus.sdk.publishing.refusals import (
     refusal,
     with_outcome,
 )
-from grampus.sdk.publishing.server import Server
+from grampus.sdk.publishing.server import Server, folder_id
 
 
-def publish(transport: Transport, loaded: Sequence[Loaded]) -> list[Applied]:
-    """See `Client.apply_all`."""
-    server = Server(transport)
+def publish(
+    transport: Transport, loaded: Sequence[Loaded], *, to_start: bool = False
+) -> list[Applied]:
+    """See `Client.apply_all`. With `to_start`, the last one is about to be started, and none may
+    replace production."""
+    server = Server(transport, folder_id(loaded[-1]) if to_start else "")
     loaded = [with_written_params(transport, each) for each in loaded]
     code = check_code(server, loaded)
     if len(loaded) > 1:

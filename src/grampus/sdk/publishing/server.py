@@ -12,6 +12,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus import ids
+from grampus.domain.definition.origin import STARTED_FROM_HEADER
 from grampus.domain.definition.version import OLDEST_DEFINITIONS
 from grampus.domain.previous_release import with_marks
 from grampus.domain.required_version import describe_new_features, required_apply_version
@@ -56,9 +57,19 @@ def _project_around(loaded: Loaded) -> ProjectName | None:
     return None
 
 
+def folder_id(loaded: Loaded) -> str:
+    """Identifies the project of a file, or else its folder, without giving away the path."""
+    folder, machine = find_root(loaded.source.parent) or loaded.source.parent, b""
+    with suppress(OSError), open("/etc/machine-id", "rb") as file:
+        machine = file.read()
+    return ids.content_hash(machine + os.fsencode(os.path.realpath(folder)))
+
+
 class Server:
-    def __init__(self, transport: Transport) -> None:
+    def __init__(self, transport: Transport, started_from: str = "") -> None:
+        """`started_from` is the `folder_id` of a file that is published only to be started."""
         self._transport = transport
+        self._headers = {STARTED_FROM_HEADER: started_from} if started_from else None
         self.api = Documents(transport)
 
     def has_bundle(self, hash: str) -> bool:
@@ -125,7 +136,7 @@ class Server:
         body = encode_json({"items": items, "dry_run": dry_run})
         return self.api.post(
             "/workflows:batch", _AllApplied, body=msgspec.Raw(body),
-            work=time_to_check(body),
+            headers=self._headers, work=time_to_check(body),
         ).items  # fmt: skip
 
     def apply_one(self, loaded: Loaded) -> Applied:
@@ -136,4 +147,4 @@ class Server:
             path, body["replicas"] = "/services", loaded.replicas
         with needing_features(self.api, loaded.workflow):
             work = time_to_check(definition)
-            return self.api.post(path, Applied, body=body, work=work)
+            return self.api.post(path, Applied, body=body, headers=self._headers, work=work)

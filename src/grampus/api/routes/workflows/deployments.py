@@ -51,14 +51,16 @@ from grampus.api.schemas.workflows.deployments import (
 )
 from grampus.api.schemas.workflows.workflows import MAX_DEFINITIONS
 from grampus.domain.access.roles import EVERYTHING, Role
-from grampus.domain.definition.origin import Checkout
+from grampus.domain.definition.origin import Checkout, Repository
 from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, NotFound, Overloaded, Problem, Refused
 from grampus.ledger.alerts.commands import AddAlertRule, AddLabeledAlertRule
+from grampus.ledger.apply_versions import PRODUCTION_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.deployments.commands import Deployment, Outcome, deploy_commands
 from grampus.ledger.deployments.queries import read_source
 from grampus.ledger.pools.commands import SetPool
+from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.system.allowance import allowing
 
 router = new_router("/api/v1", wait_until_current, tags=["workflows"])
@@ -125,6 +127,7 @@ async def get_source(
         view,
         members=[SourceMember.of(each) for each in view.members],
         takes_ancestors=True,
+        takes_repository=await _knows_repositories(backend),
     )
 
 
@@ -152,6 +155,7 @@ async def _deploy(
         ancestors=msgspec.UNSET if asked.ancestors is None else tuple(asked.ancestors),
         is_whole=asked.whole or msgspec.UNSET, rates=rates or msgspec.UNSET,
         skipped=skipped or msgspec.UNSET,
+        repository=_repository_of(asked) if await _knows_repositories(backend) else msgspec.UNSET,
         patterns=(EVERYTHING,) if caller.is_admin else caller.patterns(Role.AUTHOR),
         is_admin=caller.is_admin and _may_configure(uploads, dry_run),
     )  # fmt: skip
@@ -185,6 +189,16 @@ async def _deploy(
         datasets=datasets,
     )
     return respond(answer)
+
+
+async def _knows_repositories(backend: Backend) -> bool:
+    return await backend.reads.query(RunQueries.has_version, PRODUCTION_VERSION)
+
+
+def _repository_of(asked: DeploymentOptions) -> Repository:
+    if (given := asked.repository) is None:
+        return Repository()
+    return Repository(first_commits=tuple(given.first_commits), folder=given.folder)
 
 
 def _with_both_remedies(refusal: str) -> str:

@@ -25,7 +25,7 @@ from grampus.api.definitions.file_changes import record_file_changes
 from grampus.api.definitions.followed_workflows import with_zones_together
 from grampus.api.definitions.old_names import check_renames
 from grampus.api.definitions.partial_waits import with_whole_waits
-from grampus.api.definitions.project_files import with_project
+from grampus.api.definitions.project_files import Located, StartedFrom, with_project
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import new_router, wait_until_current
 from grampus.api.problems import (
@@ -59,7 +59,6 @@ from grampus.domain.required_version import required_apply_version
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.workflow import Workflow
 from grampus.errors import MAX_PROBLEMS, InvalidInput, Overloaded, Problem
-from grampus.ledger.deployments.commands import ApplyFromProject
 from grampus.ledger.publishing.commands import Member, publish_commands
 from grampus.ledger.runs.commands import ApplyWorkflow2, Refusal
 from grampus.ledger.services.apply import MAX_REPLICAS
@@ -135,19 +134,27 @@ class Problems:
     ),
     openapi_extra=json_body_doc(WorkflowBatchRequest),
 )
-async def apply_workflows(uploads: TheUploads, author: TheAuthor, request: Request) -> Response:
+async def apply_workflows(
+    uploads: TheUploads, author: TheAuthor, request: Request, started_from: StartedFrom = None
+) -> Response:
     data = await read_json(request, BATCH_LIMIT)
-    return await offload_response(request, partial(_publish, uploads, author, request, data))
+    return await offload_response(
+        request, partial(_publish, uploads, author, request, data, started_from)
+    )
 
 
-async def _publish(uploads: Uploads, author: str, request: Request, data: bytes) -> Response:
+async def _publish(
+    uploads: Uploads, author: str, request: Request, data: bytes, started_from: str | None
+) -> Response:
     backend, batch = uploads.backend, _read_batch(data)
     problems = Problems()
     workflows, members = await read_members(backend, uploads, batch.items, author, problems)
     if not (batch.dry_run or problems.found):
         await record_file_changes(backend, workflows.values())
     located = {
-        at: await with_project(backend, member, batch.items[at].project, batch.items[at].file)
+        at: await with_project(
+            backend, member, batch.items[at].project, batch.items[at].file, started_from
+        )
         for at, member in members.items()
     }
     # Even if the request is refused already, the ledger says what else is wrong.
@@ -257,7 +264,7 @@ async def _member(
 
 
 async def _propose(
-    backend: Backend, members: Mapping[int, Member | ApplyFromProject], dry_run: bool
+    backend: Backend, members: Mapping[int, Located], dry_run: bool
 ) -> dict[int, tuple[int, bool] | str]:
     """Returns for each member its version and whether it is new, or why it is refused."""
     if not members:

@@ -12,7 +12,7 @@ from grampus.api.backend import Backend
 from grampus.api.definitions.admission import admit
 from grampus.api.definitions.bundle_files import BundleFiles
 from grampus.api.definitions.file_changes import record_file_changes
-from grampus.api.definitions.project_files import with_project
+from grampus.api.definitions.project_files import StartedFrom, with_project
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import (
@@ -92,6 +92,7 @@ async def apply_workflow(
     backend: TheBackend,
     uploads: TheUploads,
     body: Annotated[WorkflowRequest, json_body(WORKFLOW_LIMIT)],
+    started_from: StartedFrom = None,
 ) -> WorkflowApplied:
     workflow, packed = await admit(backend, uploads, body.definition)
     if workflow.service is not None:
@@ -100,7 +101,7 @@ async def apply_workflow(
     command = ApplyWorkflow2(
         backend.clock.now(), workflow.name, required_apply_version(workflow), packed
     )
-    located = await with_project(backend, command, body.project, body.file)
+    located = await with_project(backend, command, body.project, body.file, started_from)
     answer = await propose_newer(backend, located, partial(describe_new_features, workflow))
     version, created = msgspec.convert(answer, tuple[int, bool])
     note = await remarks_on(backend, workflow, created, uploads.rights.visible, command.at)

@@ -13,7 +13,7 @@ from grampus.api.schemas.checkout import CheckoutRequest
 from grampus.api.schemas.pools import PoolRequest
 from grampus.api.schemas.workflows.sources import FileDiff
 from grampus.api.schemas.workflows.workflows import MAX_DEFINITIONS, DefinitionItem
-from grampus.domain.definition.origin import MAX_ANCESTORS, SOURCE_NAME
+from grampus.domain.definition.origin import MAX_ANCESTORS, MAX_FIRST_COMMITS, SOURCE_NAME
 from grampus.ledger.alerts.rules import MAX_RULES
 from grampus.ledger.pools.handlers import MAX_POOLS
 
@@ -29,6 +29,19 @@ class DeploymentPool(PoolRequest):
     name: str = Field(pattern="^[A-Za-z_][A-Za-z0-9_]{0,63}$", examples=["warehouse"])
 
 
+class RepositoryRequest(Request):
+    """What tells a project from others with the same name."""
+
+    first_commits: list[Annotated[str, Field(pattern="^[0-9a-f]{7,64}$")]] = Field(
+        [],
+        max_length=MAX_FIRST_COMMITS,
+        description="The commits without a parent. Leave them out in a shallow clone.",
+    )
+    folder: str | None = Field(
+        None, max_length=1024, description="The project's folder in the repository."
+    )
+
+
 class DeploymentOptions(Request):
     source: str | None = Field(
         None,
@@ -37,10 +50,17 @@ class DeploymentOptions(Request):
         examples=["analytics"],
     )
     checkout: CheckoutRequest | None = None
+    repository: RepositoryRequest | None = Field(
+        None, description="Send it only if the source has `takes_repository`."
+    )
     pools: list[DeploymentPool] = Field([], max_length=MAX_POOLS)
     alerts: list[AlertRuleRequest] = Field([], max_length=MAX_RULES)
     prune: bool = Field(False, description="Delete what the source has, and the request doesn't.")
-    take_over: bool = Field(False, description="Accept workflows that belong to another source.")
+    take_over: bool = Field(
+        False,
+        description="Accept workflows that belong to another source, and replace an unrelated"
+        " project with the same name.",
+    )
     confirmed: bool = Field(
         False,
         description="Deploy even a commit that is older than the deployed one, and prune even more"
@@ -144,6 +164,7 @@ class SourceAnswer(GuardedSource, Answer):
     commit: str = Field(description="The commit that is deployed; empty if it is not known.")
     members: list[SourceMember] = Field(description="Its workflows and services that you may see.")
     takes_ancestors: bool = Field(description="True if a deployment can have `ancestors`.")
+    takes_repository: bool = Field(description="True if a deployment can have `repository`.")
 
 
 class OriginRequest(Request):
