@@ -148,7 +148,7 @@ def test_bad_input_is_refused_with_the_fix(grampus):
         ("token create a --user anna --for hr_*", 4, "no more rights"),
         ("token create a --user anna --only getRun,startrun", 2, "did you mean `startRun`"),
         ("token create a/b --user anna", 2, "letters"),
-        ("audit list --operation cancelRuns", 2, "did you mean `cancelRun`"),
+        ("audit list --operation cancelRn", 2, "did you mean `cancelRun`"),
         ("token revoke a", 6, "token list"),
     ]:
         assert text in grampus(line, code), line
