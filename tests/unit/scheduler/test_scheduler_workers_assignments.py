@@ -7,6 +7,7 @@ from collections.abc import Iterable
 
 import msgspec
 
+from grampus.auth.endpoints import endpoint_key, spark_token
 from grampus.domain.large_params import set_large_aside
 from grampus.domain.model import manifest_hash
 from grampus.domain.workflow import (
@@ -30,6 +31,7 @@ from grampus.scheduler.core.decisions import SendAssign
 from grampus.scheduler.workers.assignments import AssignmentBuilder
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
 from grampus.sdk.http.task_addresses import SCOPED
+from grampus.tasks.secret_values import SecretValues
 from tests.support.worlds.vault_book import VaultBook
 from tests.unit.ledger.test_ledger_models import Models, manifest
 
@@ -85,6 +87,13 @@ def test_the_credential_tells_clients_whether_there_are_users() -> None:
     assert invocations(book, Shell("x"))[0].api.credential.startswith("attempt.")
     assert book.do(AddPerson(1, "anna")) == "added"
     assert invocations(book, Shell("x"))[0].api.credential.startswith(SCOPED)
+
+
+def test_the_token_of_a_spark_service_is_a_secret_of_the_tasks_that_use_it() -> None:
+    plain, user = invocations(Models(), Shell("x"), Task("", Shell("x"), spark="lake"))
+    assert plain.secrets == {}
+    assert [*user.secrets.values()] == [spark_token(endpoint_key("token"), "lake")]
+    assert SecretValues(user.secrets, {}).secrets() == {}
 
 
 def test_a_task_gets_the_version_that_its_run_began_with() -> None:

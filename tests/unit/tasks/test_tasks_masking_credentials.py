@@ -14,7 +14,7 @@ from grampus.auth import endpoints, webhooks
 from grampus.cluster import join_token
 from grampus.domain.spark import loopback_remote
 from grampus.domain.workflow import Shell, Task
-from grampus.protocol import ReadLog
+from grampus.protocol import EndpointContext, ReadLog
 from grampus.tasks.masking.credentials import mask_credentials_in_text
 from grampus.tasks.notebook.with_secrets import with_secrets
 from grampus.tasks.secret_values import SecretValues
@@ -24,6 +24,7 @@ from grampus.tasks.values.encoding import ExecutedNotebook
 from grampus.workbench.kernels.kernel_messages import DELIMITER
 from grampus.workbench.kernels.masked_messages import MaskedMessages
 from grampus.worker.output.logs import AttemptLogs
+from grampus.worker.staging.staged_attempt import StagedAttempt
 
 RUN, KEY = "k3v7x2m4q7ab", endpoints.endpoint_key("token")
 SECRET = endpoints.attempt_secret(KEY, RUN, 118)
@@ -78,6 +79,13 @@ def test_a_log_is_masked_in_pieces_of_any_size(
     whole, bare, in_base64, by_chance, begun = got.decode().split()
     assert (whole, bare, by_chance, begun) == (MASKED, "*" * 43, f"{SECRET[:2]},", "*" * 42)
     assert in_base64.startswith("*" * 56)
+
+
+def test_a_replica_has_its_secrets_also_after_a_restart_of_its_worker() -> None:
+    invocation = Mock(api=None, endpoint=EndpointContext(SECRET, "/", (), SPARK))
+    started = StagedAttempt(1, invocation, "r/t.1", True)
+    adopted = StagedAttempt(1, None, "r/t.1", True, endpoint_secrets=(SECRET, ""))
+    assert ({*started.credentials}, adopted.credentials) == ({SECRET, SPARK}, (SECRET,))
 
 
 def test_a_kernel_without_secrets_shows_no_credential() -> None:
