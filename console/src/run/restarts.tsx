@@ -5,7 +5,7 @@ import { href, runPath } from "../routes/hash"
 export function Restarts({ run, tasks }: { run: string; tasks: Task[] }) {
   if (tasks.length === 0) return null
   return (
-    <section className="run-warnings" aria-label="Tasks that were started again">
+    <section className="run-warnings" aria-label="Started again">
       <ul>
         {tasks.map(({ name, restarted }) => (
           <li key={name}>
