@@ -12,7 +12,7 @@ import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from functools import partial
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any, ClassVar, TypeVar
 
@@ -47,14 +47,18 @@ def attempt_addresses(environ: Mapping[str, str] = os.environ) -> list[Address]:
     return [Address(url, credential, Path(authority) if authority else None) for url in urls if url]
 
 
+@lru_cache(maxsize=1)
+def _time_at(address: Address) -> ClusterTime:
+    """The clients of an attempt share it, because most of them send only one request."""
+    return ClusterTime()
+
+
 class AttemptClient(Transport):
     """Repeats requests through an outage, and learns of new servers from the worker. Each thread
     needs its own. Close it after use."""
 
     #: The server that has last answered this process. New clients try it first.
     _last_url: ClassVar[str] = ""
-    #: Most clients send one request, and would each have to ask for it.
-    _shared_time: ClassVar[ClusterTime] = ClusterTime()
 
     def __init__(self, environ: Mapping[str, str] = os.environ, *, waits: bool = True) -> None:
         """Pass `waits=False` if you have something better to do during an outage. Raises
@@ -63,7 +67,7 @@ class AttemptClient(Transport):
         if not self._given:
             raise ServerUnreachable("this attempt has no server to connect to")
         super().__init__(self._given, TIMEOUT_S)
-        self._time = self._shared_time
+        self._time = _time_at(self._given[0])
         self._contact_file, self._waits = environ.get(CONTACT_VARIABLE, ""), waits
         self._learn_servers()
 
