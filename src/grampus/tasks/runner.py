@@ -20,6 +20,7 @@ from grampus.tasks.startup import actions, outcome, steps
 from grampus.tasks.startup.attempt_host import AttemptHost
 from grampus.tasks.startup.host import Host
 from grampus.tasks.startup.own_layer import LAYER
+from grampus.tasks.startup.own_temporary import TEMPORARY
 from grampus.tasks.startup.steps import (
     has,
     has_bundle,
@@ -62,6 +63,7 @@ class Around(Entry):
 #: What surrounds a task, outermost first. See "A new task option" in CONTRIBUTING.md.
 SURROUNDINGS = (
     Before(steps.prepare_process, on_worker),
+    Before(steps.move_to_temporary_folder, on_worker, has_variable(TEMPORARY)),
     Before(steps.move_to_layer, on_worker, has_variable(LAYER)),
     Before(steps.take_secrets, on_worker, has_variable("GRAMPUS_SECRETS")),
     Before(steps.set_up_logging, on_worker, is_function),

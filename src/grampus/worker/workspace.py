@@ -16,11 +16,13 @@ from msgspec.structs import replace
 from grampus.clock import Clock
 from grampus.domain.copy_status import COPIES_FOLDER, COPIES_VARIABLE, WORKER_VARIABLE
 from grampus.http_client.contact import CONTACT_VARIABLE, ContactFile
+from grampus.ids import content_hash
 from grampus.protocol import Message
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.side_work import contained
 from grampus.tasks.installer.variables import installer_environment, pack_settings
 from grampus.tasks.launch import LaunchSettings
+from grampus.tasks.startup.own_temporary import SHARES_TMPDIR
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.gpus.monitor import GpuMonitor
@@ -51,6 +53,7 @@ from grampus.worker.staging.ssh.launchers import with_ssh
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.staging.staged_attempts import StagedAttempts, split_stem
 from grampus.worker.staging.task_home import with_installer_cache, with_task_home
+from grampus.worker.staging.temporary_folders import OF_TEAM, TemporaryFolders
 from grampus.worker.staging.unused_copies import NotebookCopies, remove_unused_copies
 from grampus.worker.staging.waiting_results import WaitingResults
 from grampus.worker.staging.work_folders import WorkFolders
@@ -113,6 +116,11 @@ class Workspace:
         environ = with_task_home(os.environ, folder)
         env = task_environment(environ, sys.executable, state, pass_env)
         env |= {WORKER_VARIABLE: name, **self.gpus.hiding_variables()}
+        if "TMPDIR" in pass_env:
+            env[SHARES_TMPDIR] = "1"
+        # Several workers can have the same TMPDIR, even on different machines.
+        mark = content_hash(os.fsencode(f"{folder_id} {name} {folder.resolve()}"))[:8]
+        self._temporary = os.path.abspath(f"{env.get('TMPDIR') or '/tmp'}/grampus-{mark}")
         for_installers = with_installer_cache(environ, folder)
         installer = installer_environment(env, for_installers)
         self._variables = Variables(env, for_installers, installer)
@@ -159,6 +167,7 @@ class Workspace:
         calls, transfer = self._calls, self.transfer
         team, around, view, variables, disks = None, None, None, self._variables, self._disks
         top = given = own = self._folder
+        temporary = TemporaryFolders(self._temporary)
         if name:
             team = TeamFolders(self._folder, name)
             top, given, own = team.top, team.given, team.own
@@ -169,6 +178,8 @@ class Workspace:
             around = Surroundings(variables, team, calls.isolation(), self._authority, roots)
             around.refresh(self.areas.paths)
             view, variables = around.view, around.variables()
+            shown = f"{variables.tasks['TMPDIR']}/{OF_TEAM}"
+            temporary = TemporaryFolders(f"{team.tmp}/{OF_TEAM}", shown)
         contact, copies = ContactFile(given / "contact"), own / COPIES_FOLDER
         if not name:
             self.mlflow.contact = str(contact.path)
@@ -217,6 +228,7 @@ class Workspace:
             is_suspect=self.power_cuts.is_suspect,
             datasets=datasets,
             homes=homes,
+            temporary=temporary,
             spark=self._spark,
             mlflow=self.mlflow,
             team=team,
@@ -234,7 +246,9 @@ class Workspace:
             calls.handle_inputs,
             around,
         )
-        return Area(team, around, preparation, output, shared, datasets, homes, contact, copies)
+        return Area(
+            team, around, preparation, output, shared, datasets, homes, contact, copies, temporary
+        )
 
     def recover(self, adopted: Set[str]) -> None:
         """Cleans up after earlier processes. `adopted` has the stems of their live attempts."""
@@ -244,6 +258,7 @@ class Workspace:
         for area in self.areas:
             with contained("cleaning up a team's folder") if area.team else nullcontext():
                 area.datasets.recover(set(adopted))
+                area.temporary.recover()
 
     async def wait_until_ready(self) -> None:
         """Waits until the worker knows what it can offer."""
@@ -313,6 +328,7 @@ class Workspace:
     async def _check_room(self) -> None:
         for area in self.areas:
             area.datasets.copies.evict()
+            area.temporary.sweep()
             if area.team is not None:
                 await asyncio.to_thread(area.preparation.tracking.metrics.enforce_caps)
         await self._waiting_results.check()

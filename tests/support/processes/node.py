@@ -53,7 +53,7 @@ class Ground:
         self.base_command = [python, *COMMAND[1:]]
         self.data = data or folder / "data"
         self.mark = f"GRAMPUS_GROUND={folder}"
-        # The white list of tasks has TMPDIR: so the mark reaches them too.
+        # Tasks share this TMPDIR with their test, and it marks their processes.
         self.tmp = folder / "tmp"
         self.tmp.mkdir(parents=True, exist_ok=True)
         kept = {k: v for k, v in os.environ.items() if not k.startswith("GRAMPUS_")}
@@ -64,6 +64,7 @@ class Ground:
             "XDG_CONFIG_HOME": str(folder / "etc"),
             "GRAMPUS_DATA": str(self.data),
             "TMPDIR": str(self.tmp),
+            "GRAMPUS_PASS_ENV": "TMPDIR",
         }
 
     def processes(self) -> dict[int, str]:

@@ -80,6 +80,7 @@ def made(folder: Path, blobs: NoBlobs | None = None) -> Preparation:
         folder=worker, settings=LaunchSettings({}), transfer=exchange, work_folders=copies,
         bundles=Bundles(folder / "bundles"), shared=shared, checkpoints=nobody, is_suspect=bool,
         datasets=Mock(), homes=nobody, spark=SparkServers(worker), booked=nobody,
+        temporary=Mock(take=Mock(return_value=False)),
     )  # fmt: skip
     return Preparation(stores, nobody, Ports(), str)
 

@@ -58,7 +58,7 @@ def test_the_main_process_is_below_the_wrappers_of_grampus(proc, programs, has_i
 )
 def test_a_command_gets_the_variables_of_the_task_but_not_its_result_file(proc, term, more):
     private = ("GRAMPUS_OUTPUT", "GRAMPUS_SPEC", "GRAMPUS_SECRETS", "GRAMPUS_MLFLOW_MASKS")
-    private += ("TMUX", "TMUX_TMPDIR")
+    private += ("TMUX", "TMUX_PANE")
     started = [
         "PROMPT_COMMAND=own",
         "PATH=/a=b",
@@ -97,7 +97,9 @@ def test_each_attempt_has_a_short_folder_for_tmux(tmp, base):
 def test_tmux_is_given_its_socket_only_if_the_real_path_is_too_long(tmp_path):
     (link := tmp_path / "link").symlink_to("/" + "x" * 80)
     assert target.tmux_variables("/t") == [b"TMUX_TMPDIR=/t"]
-    assert target.tmux_variables(str(link))[1:] == [f"TMUX={link}/default,0,0".encode()]
+    assert target.tmux_variables(str(link))[1:] == [
+        f"TMUX={link}/tmux-{os.geteuid()}/default,0,0".encode()
+    ]
 
 
 def test_rendered_variables_are_shown_while_the_task_runs_unless_they_are_too_long(monkeypatch):

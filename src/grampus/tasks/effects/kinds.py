@@ -28,6 +28,7 @@ class Kind(Enum):
     SLEEP = "called time.sleep()"
     SEED = "seeded a global random generator"
     SEEDED_DRAW = "drew from a global random generator"
+    TMPDIR = "asked for the temporary folder"
     ATTEMPT_VARIABLE = "read an attempt's environment variable"
     VARIABLE = "read an environment variable"
     SETTINGS = "looked for variables in a .env file"

@@ -56,6 +56,7 @@ POLICY = {
     Kind.SEED:             Rule(NO,     NO,     YES,    NO),
     Kind.SEEDED_DRAW:      Rule(NO,     NO,     YES,    YES),
     Kind.ATTEMPT_VARIABLE: Rule(NO,     NO,     ALWAYS, YES),
+    Kind.TMPDIR:           Rule(NO,     NO,     YES,    NO),
     Kind.VARIABLE:         Rule(NO,     NO,     NO,     YES),
     Kind.SETTINGS:         Rule(NO,     NO,     YES,    YES),
     Kind.OWN_DATABASE:     Rule(NO,     NO,     YES,    YES),

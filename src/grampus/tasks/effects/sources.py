@@ -40,6 +40,7 @@ FUNCTIONS = {
     **_each("os", "getloadavg statvfs", Kind.LOAD),
     **_each("os", "mkfifo mknod", Kind.WRITE),
     **_each("os", "stat lstat access readlink", Kind.LOOKUP),
+    "tempfile.gettempdir": Kind.TMPDIR,
     "uuid.uuid1": Kind.RANDOM,
     "random._urandom": Kind.RANDOM,
     **_each("random", "random getrandbits Random.random Random.getrandbits", Kind.SEEDED_DRAW),

@@ -19,7 +19,7 @@ from typing import Any, Protocol
 
 from grampus.tasks.effects.sources import EVENTS, FUNCTIONS, NUMPY_RANDOM
 
-_MODULES = ("time", "datetime", "os", "platform", "uuid", "random", NUMPY_RANDOM)
+_MODULES = ("time", "datetime", "os", "platform", "uuid", "random", "tempfile", NUMPY_RANDOM)
 _AUDITED = frozenset((*EVENTS, "import", "exec"))
 _DATE_CLASSES = {"date": datetime.date, "datetime": datetime.datetime}
 _INHERITED = object()

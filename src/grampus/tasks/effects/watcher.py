@@ -217,6 +217,8 @@ class Watcher:
 
         if self._column[kind]:
             self.notice(kind, describe)
+        if name == "TMPDIR" and self._column[Kind.TMPDIR]:
+            self.notice(Kind.TMPDIR, lambda: [Effect(Kind.TMPDIR, "read TMPDIR")])
 
     def _on_extension(self, module: str) -> None:
         known = len(self.compiled.libraries)

@@ -16,6 +16,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.startup.own_temporary import own_tmpdir
 
 _PREFIX = "grampus-kernel-"
 
@@ -26,7 +27,9 @@ def socket_folder(max_bytes: int, *parents: str) -> Iterator[str]:
     afterwards. It is in the first of `parents` that allows it, else among the temporary files.
 
     Raises TaskFailure if there is no such folder."""
-    folder = _make_folder(max_bytes, (*parents, tempfile.gettempdir(), "/tmp"))
+    # With Landlock, a team can't write to /tmp itself, but to the folder above its attempts' ones.
+    shared = os.path.dirname(os.path.dirname(own_tmpdir())) or "/tmp"
+    folder = _make_folder(max_bytes, (*parents, tempfile.gettempdir(), shared, "/tmp"))
     lock = os.open(folder, os.O_RDONLY)
     try:
         fcntl.flock(lock, fcntl.LOCK_EX)

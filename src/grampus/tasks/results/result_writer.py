@@ -23,7 +23,8 @@ from grampus.tasks.failure import TaskFailure
 from grampus.tasks.results.output import check_size, mark_returned, write_value
 from grampus.tasks.secret_values import held
 from grampus.tasks.spec import Spec
-from grampus.tasks.values.carried_files import OWN, RECEIVED, UNPACKED, CarriedFiles, walk
+from grampus.tasks.startup.own_temporary import own_tmpdir
+from grampus.tasks.values.carried_files import OWN, RECEIVED, TMPDIR, UNPACKED, CarriedFiles, walk
 from grampus.tasks.values.encoding import encode, encode_plain, not_picklable, without_view
 from grampus.tasks.values.memory import MIN_MAPPED_BYTES
 from grampus.tasks.values.pickler import ResultPickler
@@ -60,10 +61,20 @@ def write_result(output: str, result: Any, spec: Spec, folder: str) -> None:
         from grampus.tasks.results.returned_paths import check_input_folders
 
         check_input_folders(result, spec, carried, folder)
+    if spec.result_is_read and (temporary := own_tmpdir()):
+        if not encoded or os.fsencode(temporary) in encoded[1]:
+            _check_temporary(result, temporary)
     if names_folder or paths:
         from grampus.tasks.results.returned_paths import record_returned_paths
 
         record_returned_paths(result, paths, (folder, spec.bundle))
+
+
+def _check_temporary(result: Any, folder: str) -> None:
+    if os.path.isdir(folder) and os.listdir(folder):
+        from grampus.tasks.results.returned_paths import refuse_temporary_strings
+
+        refuse_temporary_strings(result, folder)
 
 
 def _files_of(spec: Spec, folder: str) -> CarriedFiles:
@@ -77,7 +88,10 @@ def _files_of(spec: Spec, folder: str) -> CarriedFiles:
         )
 
     own = filter(None, (spec.bundle, folder if spec.task.cwd is None else None))
-    return CarriedFiles({**dict.fromkeys(own, OWN), spec.scratch: RECEIVED}, travels)
+    roots = {**dict.fromkeys(own, OWN), spec.scratch: RECEIVED}
+    if temporary := own_tmpdir():
+        roots[temporary] = TMPDIR
+    return CarriedFiles(roots, travels)
 
 
 class _Output:

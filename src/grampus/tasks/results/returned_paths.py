@@ -72,6 +72,18 @@ def check_input_folders(result: object, spec: Spec, carried: set[str], folder: s
         raise TaskFailure(text, (OUTPUT_NOT_KEPT,))
 
 
+def refuse_temporary_strings(result: object, folder: str) -> None:
+    """Raises TaskFailure if another task would get a string that leads into the attempt's `TMPDIR`.
+    Listing a folder that is gone may find nothing, and raise no error."""
+    below = (text for text in _texts_in(result) if f"{text}/".startswith(f"{folder}/"))
+    if dangling := [text for text in below if text != folder and os.path.exists(text)]:
+        text = (
+            f"it returned the path of {_name(dangling)} as a string, but its temporary files are"
+            " deleted when it ends. Return a Path, which brings its content"
+        )
+        raise TaskFailure(text, (OUTPUT_NOT_KEPT,))
+
+
 def record_received_files() -> None:
     """Lists the files of each input beside its folder. A shell command replaces the runner, so the
     worker has to look for new ones."""

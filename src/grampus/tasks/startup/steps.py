@@ -19,6 +19,7 @@ from grampus.tasks.secret_values import receive_secrets
 from grampus.tasks.spec import runs_batch
 from grampus.tasks.startup.host import Host
 from grampus.tasks.startup.own_layer import enter_layer
+from grampus.tasks.startup.own_temporary import enter_temporary_folder
 
 _BOOT = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "boot.py")
 UNLISTABLE = "_GRAMPUS_UNLISTABLE"
@@ -71,6 +72,10 @@ def prepare_process(host: Host) -> None:
     # A warm attempt has no main file. Some libraries take that for an interactive session.
     vars(sys.modules["__main__"]).setdefault("__file__", _BOOT)
     sys.argv = [host.spec.task.name]
+
+
+def move_to_temporary_folder(host: Host) -> None:
+    enter_temporary_folder(host.spec.task.env, is_shared=host.hooks is not None)
 
 
 def move_to_layer(host: Host) -> None:

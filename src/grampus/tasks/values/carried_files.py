@@ -28,8 +28,9 @@ from grampus.tasks.values.room import wait_for_room
 if TYPE_CHECKING:
     from grampus.tasks.masking.masks import Masks
 
-#: The top folders in an archive: for the attempt's own folder, and for the files of its inputs.
-OWN, RECEIVED = "own", "received"
+#: The top folders in an archive: for the attempt's own folder, the files of its inputs, and its
+#: temporary folder.
+OWN, RECEIVED, TMPDIR = "own", "received", "tmp"
 _PIECE_BYTES = 1024 * 1024
 #: The names of what this task has received, by the folder of their archive. Folders end with /.
 UNPACKED: dict[str, set[str]] = {}

@@ -22,7 +22,7 @@ ATTEMPT_VARIABLES = dict.fromkeys(
     f"GRAMPUS_{name}"
     for name in (
         *("RUN", "TASK", "ATTEMPT", "FENCING_TOKEN", "API", "API_CREDENTIAL", "METRICS"),
-        *("TICK", "TICK_DATE", "TICK_START", "TICK_END", "TICK_TZ", "MLFLOW", "LAYER"),
+        *("TICK", "TICK_DATE", "TICK_START", "TICK_END", "TICK_TZ", "MLFLOW", "LAYER", "TMP"),
     )
 )
 _encode = msgspec.msgpack.Encoder().encode

@@ -27,6 +27,7 @@ from grampus.worker.staging.environments.environments import MAX_REPORTED
 from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.preparation import Preparation
 from grampus.worker.staging.staged_attempt import StagedAttempt
+from grampus.worker.staging.temporary_folders import TemporaryFolders
 from grampus.worker.teams.folders import TeamFolders
 from grampus.worker.teams.paths import NodePaths
 from grampus.worker.teams.surroundings import Surroundings
@@ -49,6 +50,7 @@ class Area(NamedTuple):
     contact: ContactFile
     #: The working copies of notebooks.
     copies: Path
+    temporary: TemporaryFolders
 
     def on_warden_ready(self, stems: Collection[str]) -> None:
         self.output.on_warden_ready(stems)
@@ -198,3 +200,4 @@ class Areas:
     def close(self) -> None:
         for area in self:
             area.shared.close()
+            area.temporary.close()

@@ -54,7 +54,7 @@ from grampus.worker.staging.needed_blobs import (
 from grampus.worker.staging.needs.code import CachedResult, Code, Environment, OwnPackages
 from grampus.worker.staging.needs.inputs import Inputs
 from grampus.worker.staging.needs.lasting import Checkpoints, Datasets, Home
-from grampus.worker.staging.needs.machine import Gpus, Spark
+from grampus.worker.staging.needs.machine import Gpus, Spark, Temporary
 from grampus.worker.staging.needs.need import Deadline, Need, Stores
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.staging.write_history import WriteHistory
@@ -68,6 +68,7 @@ NEEDS: tuple[type[Need], ...] = (
     Environment,
     CachedResult,
     OwnPackages,
+    Temporary,
     Checkpoints,
     Inputs,
     Datasets,

@@ -49,6 +49,8 @@ class StagedAttempt(Struct):
     dependencies: Dependencies | None = None
     #: `OwnPackages`: the folder of packages in its layer, or "".
     layer: str = ""
+    #: `Temporary`: its temporary folder as it sees it, or "".
+    temporary: str = ""
     #: `CachedResult`: why it has to run.
     miss: Miss | None = None
     #: `Checkpoints`: their folder, or "".

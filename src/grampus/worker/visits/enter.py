@@ -221,8 +221,10 @@ def _execute(entry: Entry) -> int:
     for number in signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP}:
         signal.signal(number, signal.SIG_DFL)
     env = dict(os.fsdecode(each).split("=", 1) for each in entry.env)
-    with suppress(OSError):
+    with suppress(KeyError, OSError):
         os.mkdir(env["TMUX_TMPDIR"], 0o700)
+    with suppress(KeyError, OSError):
+        os.mkdir(os.path.dirname(env["TMUX"]), 0o700)
     # Start-up files could put another Python first on PATH.
     bash = shutil.which("bash", path=env.get("PATH"))
     shell = [bash, "--norc"] if bash else ["/bin/sh"]

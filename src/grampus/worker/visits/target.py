@@ -5,12 +5,14 @@ from __future__ import annotations
 import hashlib
 import os
 import shlex
+from contextlib import suppress
 from pathlib import Path
 
 from grampus.domain.templates.marks import is_template
 from grampus.tasks.launch import plan
 from grampus.tasks.reports.rendered_env import read_shown
 from grampus.tasks.startup.own_layer import LAYER, layer_variables
+from grampus.tasks.startup.own_temporary import TEMPORARY, temporary_variables
 from grampus.tasks.tracking import mlflow_launch
 from grampus.worker.process.process_tree import MARK, children, descendants
 from grampus.worker.staging.staged_attempt import StagedAttempt
@@ -24,7 +26,6 @@ _ONLY_FOR_ATTEMPT = (
     mlflow_launch.SECRETS_VARIABLE,
     "TMUX",
     "TMUX_PANE",
-    "TMUX_TMPDIR",
 )
 #: A longer `TMPDIR` would leave no room for the name of a socket.
 _MAX_TMPDIR, _MAX_TMUX_FOLDER = 50, 80
@@ -51,9 +52,13 @@ def read_variables(staged: StagedAttempt, pid: int, term: str) -> list[bytes]:
     has set, and all of them if the process has changed its title."""
     given = {} if staged.process is None else staged.process.env
     entries = os.fsdecode(Path(f"/proc/{pid}/environ").read_bytes()).split("\0")
-    entries += map(os.fsdecode, read_shown(pid))
+    shown = list(map(os.fsdecode, read_shown(pid)))
+    entries += shown
     env = given | dict(each.split("=", 1) for each in entries if each.find("=") > 0)
     env |= {name: text for name, text in given.items() if name.startswith("GRAMPUS_")}
+    if staged.temporary and "TMUX_TMPDIR" not in env:
+        env[TEMPORARY] = _find_temporary(staged.temporary, pid)
+        env |= temporary_variables(env, [each.partition("=")[0] for each in shown])
     if staged.invocation is not None and staged.process and staged.process.spec is not None:
         declared = plan(staged.invocation.spec).task.env
         env |= {name: text for name, text in declared.items() if not is_template(text)}
@@ -69,9 +74,19 @@ def read_variables(staged: StagedAttempt, pid: int, term: str) -> list[bytes]:
     return [os.fsencode(f"{n}={text}") for n, text in env.items() if n not in _ONLY_FOR_ATTEMPT]
 
 
+def _find_temporary(given: str, pid: int) -> str:
+    """A shared process keeps its folders open, and uses the newest one."""
+    parent, held = os.path.dirname(given), []
+    for link in Path(f"/proc/{pid}/fd").iterdir():
+        with suppress(OSError, ValueError):
+            if (opened := link.readlink()).parent.name == os.path.basename(parent):
+                held.append(int(opened.name))
+    return f"{parent}/{max(held)}" if held else given
+
+
 def tmux_folder(staged: StagedAttempt, env: list[bytes]) -> str:
-    """Returns where the attempt's tmux server has its socket. Attempts may share their `/tmp`, so
-    the name is one that other accounts can't guess."""
+    """Returns a folder for tmux in an attempt that has no temporary one. Attempts may share their
+    `/tmp`, so the name is one that other accounts can't guess."""
     variables = dict(os.fsdecode(each).split("=", 1) for each in env)
     base = variables.get("TMPDIR", "")
     if not base.startswith("/") or len(os.fsencode(base)) > _MAX_TMPDIR:
@@ -84,7 +99,7 @@ def tmux_variables(folder: str) -> list[bytes]:
     """tmux resolves links in `TMUX_TMPDIR`, but takes the socket in `TMUX` as it is."""
     variables = [f"TMUX_TMPDIR={folder}"]
     if len(os.fsencode(os.path.realpath(folder))) > _MAX_TMUX_FOLDER:
-        variables.append(f"TMUX={folder}/default,0,0")
+        variables.append(f"TMUX={folder}/tmux-{os.geteuid()}/default,0,0")
     return [os.fsencode(each) for each in variables]
 
 

@@ -62,7 +62,7 @@ class Visits:
         self._dial = dial
         self._staged, self._relay, self._session = staged, relay, session
         self._commands: dict[str, Command] = {}
-        #: The `TMUX_TMPDIR` of each attempt that has had a command.
+        #: The `TMUX_TMPDIR` of each attempt that has had a command, and has no temporary folder.
         self._tmux_folders: dict[int, str] = {}
         #: By their secrets.
         self._ports: dict[str, _Port] = {}
@@ -136,8 +136,7 @@ class Visits:
             # The process could be the shim's next attempt. If so, the warden's notice arrives now.
             await asyncio.sleep(2 * _CHECK_S)
             env = read_variables(self._find(request), pid, request.term if request.size else "")
-            tmux = self._tmux_folders.setdefault(request.n, tmux_folder(staged, env))
-            env += tmux_variables(tmux)
+            env += self._tmux_variables(staged, env)
             entry = Entry(
                 staged.shim, pid, pidfd, request.argv, env, is_forked_warm(staged), staged.walls
             )
@@ -148,6 +147,15 @@ class Visits:
             await command.start(entry)
         finally:
             os.close(pidfd)
+
+    def _tmux_variables(self, staged: StagedAttempt, env: list[bytes]) -> list[bytes]:
+        """A command reaches the server that the attempt has started, or would start."""
+        own = dict(each.split(b"=", 1) for each in env).get(b"TMUX_TMPDIR")
+        if own and staged.temporary:
+            return tmux_variables(os.fsdecode(own))
+        if staged.dependencies is not None and staged.dependencies.has_image:
+            return []  # Its /tmp is its own.
+        return tmux_variables(self._tmux_folders.setdefault(staged.n, tmux_folder(staged, env)))
 
     def count_commands(self) -> Counter[str]:
         """Returns the number of commands of each account, without those that only run on."""

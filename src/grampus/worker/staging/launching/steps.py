@@ -51,6 +51,7 @@ from grampus.tasks.launch import (
 from grampus.tasks.reports.run_warnings import append_line, append_warning
 from grampus.tasks.startup.import_variables import IMPORT_REPORT
 from grampus.tasks.startup.own_layer import LAYER, layer_variables, place_of
+from grampus.tasks.startup.own_temporary import TEMPORARY, temporary_variables
 from grampus.tasks.tracking import mlflow_launch
 from grampus.tasks.tracking.mlflow_launch import SECRETS_VARIABLE
 from grampus.worker.cache.task_cache import TaskCache
@@ -138,6 +139,7 @@ class LaunchSteps:
         steps: tuple[tuple[object, _Step], ...] = (
             (True, self._add_release),
             (staged.layer, self._add_layer),
+            (staged.temporary, self._add_temporary),
             (invocation.checkpoints, self._add_checkpoints),
             (invocation.api, self._add_api),
             (True, self._add_spark),
@@ -244,6 +246,12 @@ class LaunchSteps:
         if isinstance(attempt.task.action, Shell):  # Python tasks with any layer share forks.
             env |= layer_variables(env, attempt.task.env)
         return replace(process, env=env)
+
+    def _add_temporary(self, attempt: _Attempt, process: Process) -> Process:
+        process.env[TEMPORARY] = attempt.staged.temporary
+        if isinstance(attempt.task.action, Shell):  # All others may be forks, and have a runner.
+            process.env.update(temporary_variables(process.env, attempt.task.env))
+        return process
 
     def _add_checkpoints(self, attempt: _Attempt, process: Process) -> Process:
         path = self.checkpoints.path(attempt.invocation.checkpoints)
@@ -408,6 +416,8 @@ class LaunchSteps:
         given = list(map(os.path.dirname, staged.secret_files.values()))
         if staged.layer:
             given.append(place_of(staged.layer))
+        if staged.temporary:
+            given.append(os.path.dirname(staged.temporary))
         if self.team is not None:
             given.append(str(self.team.inputs))
         process = self.cache.watch(

@@ -1,4 +1,4 @@
-"""What an attempt needs of its machine: a running Spark service, and GPUs that work."""
+"""What an attempt needs of its machine: a Spark service, a temporary folder, and working GPUs."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 import time
 
 from grampus.protocol import Invocation
+from grampus.tasks.launch import TaskFailure, plan
 from grampus.worker.core.journal_state import Launched
 from grampus.worker.staging.needs.need import Deadline, Need
 
@@ -34,6 +35,38 @@ class Spark(Need):
 
     def release(self) -> None:
         self.stores.spark.remove(self.staged.n, time.monotonic())
+
+
+class Temporary(Need):
+    """The attempt's `TMPDIR`. In an image, it has a whole `/tmp` of its own."""
+
+    @staticmethod
+    def applies(invocation: Invocation) -> bool:
+        try:
+            return plan(invocation.spec).task.image is None
+        except TaskFailure:
+            return False  # The attempt will fail with this error.
+
+    def take_now(self) -> bool:
+        if not self.staged.temporary and self.stores.temporary.take(self.staged.n):
+            self.staged.temporary = self.stores.temporary.shown(self.staged.n)
+        return True
+
+    async def take(self, deadline: Deadline) -> None:
+        self.take_now()
+
+    def adopt(self, record: Launched) -> None:
+        if self.stores.temporary.adopt(record.n):
+            self.staged.temporary = self.stores.temporary.shown(record.n)
+
+    def release(self) -> None:
+        staged = self.staged
+        folder, staged.temporary = staged.temporary, ""
+        if folder:
+            made = staged.invocation and plan(staged.invocation.spec)
+            is_shared = not made or made.is_shared or made.shares_run
+            is_over = staged.slot is None
+            self.stores.temporary.release(staged.n, is_over=is_over, may_be_held=is_shared)
 
 
 class Gpus(Need):

@@ -29,6 +29,7 @@ from grampus.worker.staging.environments.layers import Layers
 from grampus.worker.staging.mlflow_port import MlflowPort
 from grampus.worker.staging.needed_blobs import NeededBlob, NeededBlobs
 from grampus.worker.staging.staged_attempt import StagedAttempt
+from grampus.worker.staging.temporary_folders import TemporaryFolders
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.teams.folders import TeamFolders
 from grampus.worker.teams.view import TeamView
@@ -52,6 +53,7 @@ class Stores:
     is_suspect: IsSuspect
     datasets: DatasetLending
     homes: AirflowHomes
+    temporary: TemporaryFolders
     spark: SparkServers
     booked: BookedProcesses
     team: TeamFolders | None = None
