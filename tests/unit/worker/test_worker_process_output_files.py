@@ -389,3 +389,21 @@ def test_output_that_found_no_room_is_marked_where_it_is_missing(tmp_path, monke
     os.close(reader), os.close(writer)
     mark = "… {} bytes were lost: No space left on device …\n".format
     assert (tmp_path / "log").read_text() == f"one\ntw\n{mark(8)}four\n{mark(5)}"
+
+
+def test_a_log_ends_with_a_mark_even_if_the_disk_stays_full(tmp_path, monkeypatch) -> None:
+    def refuse(*_, **__):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    stream, (reader, writer) = OutputStream(str(tmp_path / "slot0.out"), 1 << 20), os.pipe()
+    stream.open(fresh=True)
+    stream.append(reader, os.write(writer, b"x" * 4096))
+    count = os.write(writer, b"more")
+    with monkeypatch.context() as full:
+        for name in ("write", "splice"):
+            full.setattr(os, name, refuse, raising=False)
+        stream.append(reader, count)
+        stream.move_to(str(tmp_path / "log"))
+    os.close(reader), os.close(writer)
+    text = (tmp_path / "log").read_text()
+    assert text.endswith("x\n… the rest was lost: No space left on device …\n")

@@ -224,6 +224,16 @@ class OutputStream:
             else:
                 os.ftruncate(fd, os.lseek(fd, end, os.SEEK_SET))
 
+    def _mark_last_loss(self) -> None:
+        """Without room for the line, it takes the place of the last bytes that were written."""
+        self._mark_loss()
+        lost, self._unmarked = self._unmarked, 0
+        if lost:
+            data = f"\n… the rest was lost: {self.lost_reason} …\n".encode()
+            with suppress(OSError):
+                if (size := os.fstat(self._file.fd).st_size) >= _BLOCK:
+                    os.pwrite(self._file.fd, data, size - len(data))
+
     def set_modified(self, ns: int) -> None:
         with suppress(OSError):
             os.utime(self._file.fd, ns=(ns, ns))
@@ -257,8 +267,7 @@ class OutputStream:
     def move_to(self, target: str) -> int:
         """Moves the file to `target` if anything was written. Returns the number of bytes
         written."""
-        self._mark_loss()
-        self._unmarked = 0
+        self._mark_last_loss()
         if self._file.current_size() == 0 and not self._truncated:
             self._size = self._hole_end = 0
             return 0
