@@ -194,6 +194,8 @@ class Load(Struct, frozen=True, array_like=True, tag="load"):
     short_of: int = 0
     #: How many commands in its tasks each account has: see `StartCommand`.
     commands: dict[str, Count] = {}
+    #: With `short_of`: its largest folders, in words.
+    largest: Annotated[str, Meta(max_length=300)] = ""
 
 
 class MakeEnvironment(Struct, frozen=True, array_like=True, tag="environment"):

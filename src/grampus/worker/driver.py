@@ -332,6 +332,7 @@ class Worker:
                         keep_running("recording the times of logs", self._time_recorder.run),
                         keep_running("watching the disk use of attempts", workspace.watch_disk_use),
                         keep_running("keeping the disk's reserve", workspace.keep_disk_reserve),
+                        keep_running("stopping attempts that fill a disk", workspace.stop_fillers),
                         keep_running("updating the walls of teams", self._keep_walls),
                         keep_running("removing files of deleted runs", self._deleted_runs.run),
                         keep_running(
@@ -598,5 +599,7 @@ class Worker:
             if self._has_own_folder:
                 notes = recent(read_damage(self._folder.parent), self._clock.now())
                 short_of = self._workspace.transfer.disk.short_of
-                load = replace(load, damage=tuple(notes), short_of=short_of)
+                load = replace(
+                    load, damage=tuple(notes), short_of=short_of, largest=self._workspace.largest
+                )
             self._send(replace(load, gpus=gpus.inventory.gpus, unoffered_gpus=gpus.unoffered))

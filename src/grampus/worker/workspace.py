@@ -23,6 +23,9 @@ from grampus.system.side_work import contained
 from grampus.tasks.installer.variables import installer_environment, pack_settings
 from grampus.tasks.launch import LaunchSettings
 from grampus.tasks.startup.own_temporary import SHARES_TMPDIR
+from grampus.worker.core.inputs import FillsDisk
+from grampus.worker.disk.fillers import FillerWatch
+from grampus.worker.disk.largest import describe_largest
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.gpus.monitor import GpuMonitor
@@ -67,6 +70,9 @@ from grampus.worker.teams.surroundings import Surroundings, Variables
 
 #: The least time between two updates of the walls. With many teams, it grows with their duration.
 WALLS_INTERVAL_S, _PAUSE_FACTOR, _MAX_PAUSE_S = 5.0, 200, 60.0
+
+#: How often a nearly full disk is measured, in seconds.
+_LARGEST_S = 60.0
 
 
 class WorkerCalls(NamedTuple):
@@ -154,6 +160,8 @@ class Workspace:
             self.gpus,
         )
         self.transfer.disk.count_tasks = self.staged.count_tasks
+        #: While its disk is nearly full, its largest folders in words, and when they were measured.
+        self.largest, self._largest_at = "", 0.0
         self.image_support = self.areas.common.shared.image_support
         self._waiting_results = WaitingResults(
             self.staged.running,
@@ -325,6 +333,26 @@ class Workspace:
     async def keep_disk_reserve(self) -> None:
         await self.transfer.disk.watch(self._clock.now)
 
+    async def stop_fillers(self) -> None:
+        def stop(n: int, reason: str) -> None:
+            self._calls.handle_inputs(FillsDisk(n, reason))
+
+        places = (str(self._folder), os.path.dirname(self._temporary))
+        await FillerWatch(places, self.staged.writers, self._clean_up, stop, self._clock.now).run()
+
+    async def _clean_up(self) -> None:
+        for area in self.areas:
+            area.temporary.sweep()
+        await self.transfer.disk.keep_reserve(self._clock.now())
+
+    async def _find_largest(self) -> None:
+        if not self.transfer.disk.short_of:
+            self.largest = ""
+        elif not self.largest or time.monotonic() >= self._largest_at + _LARGEST_S:
+            self._largest_at, temporary = time.monotonic(), os.path.dirname(self._temporary)
+            with suppress(OSError):
+                self.largest = await asyncio.to_thread(describe_largest, self._folder, temporary)
+
     async def _check_room(self) -> None:
         for area in self.areas:
             area.datasets.copies.evict()
@@ -332,6 +360,7 @@ class Workspace:
             if area.team is not None:
                 await asyncio.to_thread(area.preparation.tracking.metrics.enforce_caps)
         await self._waiting_results.check()
+        await self._find_largest()
 
     async def remove_unused_copies(self) -> None:
         await remove_unused_copies(lambda: [area.copies for area in self.areas], self._clock)

@@ -83,7 +83,8 @@ tasks:
 def ground(tmp_path):
     made = Ground(tmp_path)
     del made.env["GRAMPUS_PASS_ENV"]
-    return made
+    yield made
+    made.kill_all()
 
 
 def test_python_tasks_get_their_own_folder_however_they_start(ground):

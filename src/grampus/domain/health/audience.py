@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from grampus.domain.access.visible import Visible
 from grampus.domain.health.condition import Condition
+from grampus.domain.health.disks import LARGEST
 from grampus.domain.schedules.schedule_names import workflow_of
 
 #: The kinds whose subject is a workflow, a service or a schedule.
@@ -51,4 +52,5 @@ def _without_details(condition: Condition) -> Condition:
     """Leaves out the bucket's address, and the names that may be another team's."""
     if condition.kind in ("bucket", "backup_failed"):
         return replace(condition, cause=condition.cause.partition(": ")[0])
-    return replace(condition, remedy=re.sub(r" \(grampus run logs [^)]*\)", "", condition.remedy))
+    remedy = condition.remedy.partition(LARGEST)[0]
+    return replace(condition, remedy=re.sub(r" \(grampus run logs [^)]*\)", "", remedy))

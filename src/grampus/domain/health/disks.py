@@ -7,6 +7,9 @@ from msgspec import Struct
 from grampus.domain.health.condition import Condition
 from grampus.domain.scalars.size import describe_size
 
+#: In a remedy, it comes before names that may be another team's.
+LARGEST = ". The largest: "
+
 
 class DiskSpace(Struct, frozen=True, array_like=True):
     #: Free bytes, and how many of them are reserved for the log and the ledger.

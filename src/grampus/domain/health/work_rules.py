@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.domain.health.condition import Condition
+from grampus.domain.health.disks import LARGEST
 from grampus.domain.health.settings import MISPLACED_SETTING
 from grampus.domain.scalars.size import describe_size
 from grampus.domain.schedules.schedule_names import workflow_of
@@ -51,6 +52,8 @@ class WorkerReport(Struct, frozen=True):
     gpus: tuple[tuple[int, str], ...] = ()
     #: If its disk is nearly full, the number of bytes that it can't keep free.
     short_of: int = 0
+    #: Its largest folders then, in words.
+    largest: str = ""
 
 
 class UnservedGroup(Struct, frozen=True):
@@ -86,8 +89,9 @@ def judge_silent(worker: SilentWorker) -> Iterator[Condition]:
 
 def judge_report(report: WorkerReport) -> Iterator[Condition]:
     name, who = report.name, f"worker {report.name} (group {report.group})"
+    largest = report.largest and LARGEST + report.largest
     if report.trouble not in ("", STOPPING):
-        remedy = f"fix that on {name}, and it takes tasks again by itself"
+        remedy = f"fix that on {name}, and it takes tasks again by itself{largest}"
         yield Condition("worker_troubled", name, f"{who} can't run tasks: {report.trouble}", remedy)
     elif report.short_of:
         yield Condition(
@@ -95,7 +99,7 @@ def judge_report(report: WorkerReport) -> Iterator[Condition]:
             name,
             f"{who} has less than {describe_size(report.short_of)} of free disk space, even without"
             " its caches. Its tasks fail when the disk is full",
-            f"free some space on the disk of the data folder of {name}, or enlarge it",
+            f"free some space on the disk of the data folder of {name}, or enlarge it{largest}",
         )
     if report.stuck:
         yield Condition(

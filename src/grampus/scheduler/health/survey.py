@@ -119,6 +119,7 @@ class Survey:
                 len(load.stuck),
                 gpus,
                 load.short_of,
+                load.largest,
             )
             yield from rules.judge_report(report)
             yield from judge_look_ups(worker.name, load.look_ups)

@@ -145,6 +145,13 @@ class EndpointChecked(Struct, frozen=True):
     warning: str = ""
 
 
+class FillsDisk(Struct, frozen=True):
+    """Attempt `n` is about to fill a disk, and has to fail."""
+
+    n: int
+    reason: str
+
+
 class RelayChanged(Struct, frozen=True):
     """Gateways have to use another address for the endpoints of this worker."""
 
@@ -265,6 +272,7 @@ WorkerInput = (
     | CacheHit
     | EndpointChecked
     | HealthAckReceived
+    | FillsDisk
     | RelayChanged
     | ResultRead
     | UploadFailed

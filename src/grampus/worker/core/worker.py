@@ -32,6 +32,7 @@ from grampus.worker.core.inputs import (
     Connected,
     Disconnected,
     EndpointChecked,
+    FillsDisk,
     HealthAckReceived,
     KillReceived,
     PreparationDelayed,
@@ -180,6 +181,10 @@ class WorkerCore:
                 self.warden.on_stuck(n, pids)
             case EndpointChecked():
                 self._checks.on_checked(item)
+            case FillsDisk(n, reason):
+                attempt = self.attempts.live.get(n)
+                if attempt is not None and attempt.stage is Stage.RUNNING:
+                    self.attempts.request_end(attempt, reason, failed=True)
             case RelayChanged():
                 self._checks.report_all()
             case HealthAckReceived():

@@ -1,1 +1,1 @@
-"""The one owner of a worker's disk, which evicts idle copies for what a task needs."""
+"""The one owner of a worker's disk. It evicts idle copies, and stops an attempt that fills it."""

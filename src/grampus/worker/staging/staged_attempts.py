@@ -34,6 +34,7 @@ from grampus.worker.core.inputs import (
     WorkerInput,
 )
 from grampus.worker.core.journal_state import BookedRecord, EndpointRecord, Launched
+from grampus.worker.disk.fillers import Writer
 from grampus.worker.gpus.monitor import GpuMonitor, GpuUser
 from grampus.worker.output.masked_results import clean_output
 from grampus.worker.output.secret_masking.finished_files import raw_stem
@@ -408,6 +409,20 @@ class StagedAttempts:
             for n, staged in self._staged.items()
             if staged.slot is not None
         ]
+
+    def writers(self) -> list[Writer]:
+        """Returns the running attempts, with the folders that are theirs alone."""
+        found = []
+        for n, staged in self._staged.items():
+            if staged.slot is not None:
+                record, image = staged.folder_record, (staged.dependencies or NONE).image
+                folders = (
+                    self._area(staged).temporary.path(n) if staged.temporary else None,
+                    record.path if record else staged.folder,
+                    image and str(image.scratch),
+                )
+                found.append(Writer(n, staged.shim, list(filter(None, folders))))
+        return found
 
     def running_in_teams(self) -> list[StagedAttempt]:
         running = (each for each in self._staged.values() if each.slot is not None)
