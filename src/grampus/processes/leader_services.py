@@ -50,6 +50,7 @@ from grampus.scheduler.deadline_driver import DeadlineDriver
 from grampus.scheduler.driver import SchedulerDriver
 from grampus.scheduler.health.board import HealthBoard
 from grampus.scheduler.health.driver import HealthDriver
+from grampus.scheduler.health.storage_watch import StorageWatch
 from grampus.scheduler.leadership import LeaderService, Leadership
 from grampus.scheduler.notification_driver import NotificationDriver
 from grampus.scheduler.restarted_service import ENDS_LEADERSHIP, restarted
@@ -345,6 +346,10 @@ class LeaderServices:
                 HealthDriver(
                     self.proposer, connections.run_readers, self.clock, self.workers, self.health,
                     self._config.alert_delay,
+                    StorageWatch(
+                        self._config.name, self._blobs, connections.run_readers, self.clock,
+                        self.leadership.add_inputs,
+                    ),
                 ),
                 EphemeralWorkerDriver(
                     self.proposer, connections.run_readers, self.clock,

@@ -21,6 +21,7 @@ from grampus.scheduler.core.inputs import (
     RunLoaded,
     SchedulerInput,
     StateLoaded,
+    StorageShort,
     TeamsLoaded,
 )
 from grampus.storage.sqlite import Database
@@ -32,6 +33,7 @@ class OwnerLoader:
         self._rules = TeamRules()
         #: The unfinished runs of which the scheduler has had a task.
         self._runs: dict[str, None] = {}
+        self._waiting = frozenset[str]()
 
     def with_owners(self, inputs: list[SchedulerInput]) -> list[SchedulerInput]:
         """Returns the inputs of a step, with those about owners in their places."""
@@ -49,17 +51,23 @@ class OwnerLoader:
             elif type(each) is StateLoaded:
                 runs = [task.run for task in each.ready] + [attempt.run for attempt in each.live]
                 self._runs, self._rules, may_differ = dict.fromkeys(runs), TeamRules(), True
+                self._waiting = frozenset()
             elif type(each) in (AccessChanged, QuotaChanged, ReservationChanged):
                 may_differ = True
             elif type(each) is IsolationChanged:
                 may_differ = has_new_teams = True
+            elif type(each) is StorageShort:
+                self._waiting, may_differ, has_new_teams = each.teams, True, True
+                continue
             result.append(each)
-        if may_differ and ((rules := self._read_rules()) != self._rules or has_new_teams):
+        if may_differ and ((rules := read_rules(self._db)) != self._rules or has_new_teams):
             self._rules = rules
             owners = {run: self._read_owner(run) for run in self._runs}
             isolated = {run: team for run in self._runs if (team := team_of_run(self._db, run))}
             result.append(
-                TeamsLoaded(rules.quotas, owners, isolated, rules.isolation, rules.reserved)
+                TeamsLoaded(
+                    rules.quotas, owners, isolated, rules.isolation, rules.reserved, self._waiting
+                )
             )
         return result
 
@@ -67,12 +75,12 @@ class OwnerLoader:
         row = self._db.one("SELECT workflow, version FROM run WHERE id = ?", (run,))
         return read_owner(self._db, self._rules, *row) if row else ""
 
-    def _read_rules(self) -> TeamRules:
-        db = self._db
-        quotas = read_quotas(db)
-        if not has_users(db):
-            return TeamRules(quotas)
-        grants = [Grant(Role.AUTHOR, each) for each in author_patterns(db) if each != EVERYTHING]
-        mode = read_mode(db)
-        reserved = frozenset(each.group for each in read_reservations(db) if mode == "required")
-        return TeamRules(quotas, patterns_for(grants, Role.AUTHOR), True, mode, reserved)
+
+def read_rules(db: Database) -> TeamRules:
+    quotas = read_quotas(db)
+    if not has_users(db):
+        return TeamRules(quotas)
+    grants = [Grant(Role.AUTHOR, each) for each in author_patterns(db) if each != EVERYTHING]
+    mode = read_mode(db)
+    reserved = frozenset(each.group for each in read_reservations(db) if mode == "required")
+    return TeamRules(quotas, patterns_for(grants, Role.AUTHOR), True, mode, reserved)

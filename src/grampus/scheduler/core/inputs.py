@@ -386,6 +386,14 @@ class TeamsLoaded(Struct, frozen=True):
     #: As in `TeamRules`.
     isolation: Mode = "off"
     reserved: frozenset[str] = frozenset()
+    #: As in `StorageShort`.
+    waiting: frozenset[str] = frozenset()
+
+
+class StorageShort(Struct, frozen=True):
+    """The teams that get no slots, because their files leave too little room on the servers."""
+
+    teams: frozenset[str]
 
 
 class OwnerLoaded(Struct, frozen=True):
@@ -532,6 +540,7 @@ SchedulerInput = (
     | RunPlan
     | HomeFound
     | TeamsLoaded
+    | StorageShort
     | OwnerLoaded
     | CommandRefused
     | WorkerConnected

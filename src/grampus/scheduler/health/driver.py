@@ -13,6 +13,7 @@ from grampus.ledger.health.queries import read_records, read_silenced
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.scheduler.health.board import HealthBoard
+from grampus.scheduler.health.storage_watch import StorageWatch
 from grampus.scheduler.health.survey import Survey
 from grampus.scheduler.proposing import propose_as_leader
 from grampus.scheduler.workers.connections import WorkerConnections
@@ -33,10 +34,11 @@ class HealthDriver:
         workers: WorkerConnections,
         board: HealthBoard,
         delay: int,
+        storage: StorageWatch | None = None,
     ) -> None:
         """`delay` is the setting `alert_delay`, in ms."""
         self._proposer, self._query, self._clock = proposer, reads.query_with_retries, clock
-        self._board, self._delay = board, delay
+        self._board, self._delay, self._storage = board, delay, storage
         self._survey = Survey(reads, clock, workers)
         #: What the ledger has once `_pending` is committed.
         self._recorded: dict[Key, Record] = {}
@@ -67,6 +69,8 @@ class HealthDriver:
         before = {key_of(each): each for each in tracker.conditions()}
         found = await self._survey.find(list(before.values()))
         found += [each for source in self._board.sources for each in source()]
+        if self._storage is not None:
+            found = await self._storage.complete(found)
         tracker.observe(self._clock.now(), self._clock.ticks(), found)
         self._board.decided = tracker.conditions()
         for each in self._board.decided:

@@ -35,6 +35,8 @@ class Teams:
         self.isolated: dict[str, str] = {}
         #: By owner.
         self.quotas: dict[str, Quota] = {}
+        #: The teams whose quota of slots is 0 for now: see `StorageShort`.
+        self.waiting = frozenset[str]()
         #: By live attempts and proposed starts, for owners that have a quota.
         self.used = Counter[Account]()
         #: The task for which the last walk has kept the rest of a quota.
@@ -51,6 +53,9 @@ class Teams:
         """The caller then marks and counts all work again."""
         self.owners, self.isolated = dict(loaded.owners), dict(loaded.isolated)
         self.quotas = {quota.pattern: quota for quota in loaded.quotas}
+        self.waiting = loaded.waiting
+        for team in sorted(loaded.waiting):
+            self.quotas[team] = replace(self.quotas.get(team, Quota(team)), slots=0)
         self.used, self.kept_for = Counter(), {}
         self.shares = None if loaded.isolation == "off" else Shares(self.shares)
         self.requires_isolation, self._reserved = loaded.isolation == "required", loaded.reserved

@@ -29,7 +29,13 @@ def waits_for_quota(scheduler: Scheduler, task: ReadyTask) -> Iterator[Reason]:
         first = teams.kept_for.get(charge.account)
         text = f"{owner} has a quota of {plural(charge.limit // unit, noun)}"
         needs = f"this task needs {charge.amount / unit:g}"
-        if charge.amount > charge.limit:
+        if kind == "slots" and owner in teams.waiting:
+            text = (
+                f"the servers are short of disk space, and {owner} has far more files there than"
+                " other teams. Delete some of its runs, datasets or models (grampus run delete"
+                " --workflow NAME), and its tasks start again within minutes"
+            )
+        elif charge.amount > charge.limit:
             text += f", but {needs}. An admin can raise it: grampus quota set '{owner}' --{kind} N"
         elif not teams.fits(charge):
             text += f" and is using {teams.used[charge.account] / unit:g}; {needs}"
