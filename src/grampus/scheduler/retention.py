@@ -113,8 +113,10 @@ class Retention:
 
     async def _release(self, now: int) -> None:
         query = self._reads.query_with_retries
-        while command := await query(next_sweep, now) or await query(next_release, now):
-            await self._proposer.propose(command)
+        while sweep := await query(next_sweep, now):
+            await self._proposer.propose(sweep)
+        while release := await query(next_release, now):
+            await self._proposer.propose(release)
 
     async def _delete_old_runs(self, now: int) -> int:
         """Deletes runs that ended more than `keep_ms` ago, in commands of limited size. Returns

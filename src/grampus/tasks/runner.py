@@ -15,12 +15,12 @@ from grampus.domain.workflow import Http, Notebook, Python, Score, Shell, Sql, W
 from grampus.tasks.cache.hints import WATCHED
 from grampus.tasks.callables import find
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.own_temporary import TEMPORARY
 from grampus.tasks.spec import Spec, decode_spec
 from grampus.tasks.startup import actions, outcome, steps
 from grampus.tasks.startup.attempt_host import AttemptHost
 from grampus.tasks.startup.host import Host
 from grampus.tasks.startup.own_layer import LAYER
-from grampus.tasks.startup.own_temporary import TEMPORARY
 from grampus.tasks.startup.steps import (
     has,
     has_bundle,

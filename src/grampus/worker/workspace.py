@@ -22,7 +22,7 @@ from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.side_work import contained
 from grampus.tasks.installer.variables import installer_environment, pack_settings
 from grampus.tasks.launch import LaunchSettings
-from grampus.tasks.startup.own_temporary import SHARES_TMPDIR
+from grampus.tasks.own_temporary import SHARES_TMPDIR
 from grampus.worker.core.inputs import FillsDisk
 from grampus.worker.disk.fillers import FillerWatch
 from grampus.worker.disk.largest import describe_largest

@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.startup.own_temporary import own_tmpdir
+from grampus.tasks.own_temporary import own_tmpdir
 
 _PREFIX = "grampus-kernel-"
 

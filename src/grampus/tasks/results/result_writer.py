@@ -20,10 +20,10 @@ from grampus.domain.values.trailer import Description, encode_trailer
 from grampus.system.disk_space import FULL_DISK, require_room
 from grampus.system.own_changes import differs_from, original_of
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.own_temporary import own_tmpdir
 from grampus.tasks.results.output import check_size, mark_returned, write_value
 from grampus.tasks.secret_values import held
 from grampus.tasks.spec import Spec
-from grampus.tasks.startup.own_temporary import own_tmpdir
 from grampus.tasks.values.carried_files import OWN, RECEIVED, TMPDIR, UNPACKED, CarriedFiles, walk
 from grampus.tasks.values.encoding import encode, encode_plain, not_picklable, without_view
 from grampus.tasks.values.memory import MIN_MAPPED_BYTES

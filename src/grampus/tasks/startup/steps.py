@@ -15,11 +15,11 @@ from grampus.domain.definition.import_path import import_path
 from grampus.domain.tracking.mlflow_address import OFFER_VARIABLE, URI_VARIABLE, client_variables
 from grampus.domain.workflow import Python
 from grampus.tasks.cache.hints import watch_imports
+from grampus.tasks.own_temporary import enter_temporary_folder
 from grampus.tasks.secret_values import receive_secrets
 from grampus.tasks.spec import runs_batch
 from grampus.tasks.startup.host import Host
 from grampus.tasks.startup.own_layer import enter_layer
-from grampus.tasks.startup.own_temporary import enter_temporary_folder
 
 _BOOT = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "boot.py")
 UNLISTABLE = "_GRAMPUS_UNLISTABLE"

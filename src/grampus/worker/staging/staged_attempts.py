@@ -419,7 +419,7 @@ class StagedAttempts:
                 folders = (
                     self._area(staged).temporary.path(n) if staged.temporary else None,
                     record.path if record else staged.folder,
-                    image and str(image.scratch),
+                    str(image.scratch) if image else None,
                 )
                 found.append(Writer(n, staged.shim, list(filter(None, folders))))
         return found

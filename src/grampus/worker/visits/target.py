@@ -10,9 +10,9 @@ from pathlib import Path
 
 from grampus.domain.templates.marks import is_template
 from grampus.tasks.launch import plan
+from grampus.tasks.own_temporary import TEMPORARY, temporary_variables
 from grampus.tasks.reports.rendered_env import read_shown
 from grampus.tasks.startup.own_layer import LAYER, layer_variables
-from grampus.tasks.startup.own_temporary import TEMPORARY, temporary_variables
 from grampus.tasks.tracking import mlflow_launch
 from grampus.worker.process.process_tree import MARK, children, descendants
 from grampus.worker.staging.staged_attempt import StagedAttempt

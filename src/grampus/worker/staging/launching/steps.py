@@ -48,10 +48,10 @@ from grampus.tasks.launch import (
     plan,
     prepare,
 )
+from grampus.tasks.own_temporary import TEMPORARY, temporary_variables
 from grampus.tasks.reports.run_warnings import append_line, append_warning
 from grampus.tasks.startup.import_variables import IMPORT_REPORT
 from grampus.tasks.startup.own_layer import LAYER, layer_variables, place_of
-from grampus.tasks.startup.own_temporary import TEMPORARY, temporary_variables
 from grampus.tasks.tracking import mlflow_launch
 from grampus.tasks.tracking.mlflow_launch import SECRETS_VARIABLE
 from grampus.worker.cache.task_cache import TaskCache
