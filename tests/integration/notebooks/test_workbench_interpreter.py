@@ -170,7 +170,7 @@ def test_a_corrected_clock_does_not_end_it(monkeypatch: pytest.MonkeyPatch) -> N
     ended: list[str] = []
     kernel = SimpleNamespace(
         last_activity=interpreter_module._utc_now(), execution_state="idle",
-        add_restart_callback=lambda *_: None,
+        add_restart_callback=lambda *_: None, session=Mock(),
     )  # fmt: skip
 
     class Kernels(dict[str, Any]):
@@ -194,6 +194,7 @@ def test_a_corrected_clock_does_not_end_it(monkeypatch: pytest.MonkeyPatch) -> N
         )
         server.packages = server.io_loop = server.saver = Mock()
         monkeypatch.setattr(interpreter_module.PageConnection.gate, "conditions", [])
+        monkeypatch.setattr(interpreter_module.PageConnection, "masks", None)
         monkeypatch.setattr(interpreter_module, "CHECK_INTERVAL_S", 0)
         now = interpreter_module.CLOCK.now() + 24 * 3_600_000
         monkeypatch.setattr(interpreter_module, "CLOCK", SimpleNamespace(now=lambda: now))
