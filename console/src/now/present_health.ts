@@ -34,6 +34,7 @@ const TITLES: Record<string, string> = {
   scrub_overdue: "Server * can't check its files",
   backup_failed: "The backup of server * has failed",
   held_workflow: "* is held since the upgrade",
+  many_runs: "* has thousands of unfinished runs",
   private_notebook: "* shows a private notebook to its viewers",
   bucket: "The bucket is unavailable",
   many_keys: "Keys are running out of room",

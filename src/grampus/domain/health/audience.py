@@ -18,6 +18,7 @@ _OF_WORKFLOWS = (
     "unfinished_dates",
     "private_notebook",
     "held_workflow",
+    "many_runs",
 )
 
 

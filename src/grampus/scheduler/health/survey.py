@@ -18,6 +18,7 @@ from grampus.ledger.health import queries
 from grampus.ledger.health.usage import read_usage
 from grampus.ledger.notes.rights_queries import list_published_in_homes
 from grampus.ledger.runs.events import (
+    RunSubmitted,
     TickDone,
     WorkerDraining,
     WorkerMarkedSilent,
@@ -30,6 +31,7 @@ from grampus.protocol.visits import MAX_COMMANDS
 from grampus.scheduler.core.placement.failing_workers import judge_failing
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.unserved import find_unserved
+from grampus.scheduler.health.floods import Floods
 from grampus.scheduler.health.unfinished_dates import UnfinishedDates
 from grampus.scheduler.workers.connections import WorkerConnections
 
@@ -40,6 +42,7 @@ class Survey:
     def __init__(self, reads: RunReaders, clock: Clock, workers: WorkerConnections) -> None:
         self._query, self._clock, self._workers = reads.query_with_retries, clock, workers
         self._dates = UnfinishedDates(reads, clock)
+        self._floods = Floods(reads)
         self._may_have_silent = True
         #: The schedules that may be skipping ticks. None stands for all.
         self._schedules: set[str] | None = None
@@ -64,6 +67,8 @@ class Survey:
                     self._schedules.add(event.workflow)
             elif isinstance(event, WorkflowApplied | WorkflowDeleted):
                 self._republished.add(event.workflow)
+            elif isinstance(event, RunSubmitted):
+                self._floods.on_submitted(event.workflow)
 
     async def find(self, listed: Sequence[Condition]) -> list[Condition | Unknown]:
         """`listed` is the list so far."""
@@ -77,6 +82,7 @@ class Survey:
             *await self._find_unserved(scheduler, listed),
             *await self._find_skipping(),
             *await self._dates.find(listed),
+            *await self._floods.find(listed),
             *await self._find_private_notebooks(),
             *rules.judge_bucket(await self._query(queries.read_bucket_problems)),
             *(each for usage in await self._query(read_usage) for each in judge_usage(usage)),
