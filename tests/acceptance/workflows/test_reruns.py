@@ -296,7 +296,7 @@ def test_a_dynamic_run_takes_changed_params(project):
     run = project.start("@workflow(dynamic=True)\ndef FLOW(x: int = 1): fetch(0); return report(x)")
     again = project.client.start_like(run, "report", {"x": 2}, wait=True)
     assert (project.report(again), project.calls()) == (2, ["report"])
-    assert "results of fetch" in again.warnings[0].text
+    assert again.warnings == ()
 
 
 def test_calls_after_a_new_selected_task_run_again(project):
