@@ -1005,6 +1005,8 @@ export interface components {
             pools: components["schemas"]["DeploymentPool"][];
             /** @default false */
             prune: boolean;
+            /** @default null */
+            repository: components["schemas"]["RepositoryRequest"] | null;
             /** @default [] */
             skipped: string[];
             /** @default null */
@@ -2718,6 +2720,12 @@ export interface components {
         };
         /** @enum {string} */
         ReplicaState: "STARTING" | "READY" | "UNHEALTHY" | "MOVING" | "STOPPING";
+        RepositoryRequest: {
+            /** @default [] */
+            first_commits: string[];
+            /** @default null */
+            folder: string | null;
+        };
         RerunPlanAnswer: {
             add: string[];
             /** @default false */
@@ -2996,6 +3004,14 @@ export interface components {
             /** @default null */
             version: number | null;
             workflow: string;
+        };
+        RunsChanged: {
+            count: number;
+            first: string | null;
+            next: string | null;
+            reason: string;
+            skipped: number;
+            workflows: string[];
         };
         RunSelectionAnswer: {
             count: number;
@@ -3459,6 +3475,7 @@ export interface components {
             name: string;
             number: number;
             takes_ancestors: boolean;
+            takes_repository: boolean;
         };
         SourceFileAnswer: {
             path: string;
@@ -3807,6 +3824,8 @@ export interface components {
             optional: boolean;
             output: boolean;
             reason: string;
+            /** @default  */
+            restarted: string;
             rules: string[];
             sharing?: string[];
             started: string | null;
