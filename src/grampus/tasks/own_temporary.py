@@ -37,15 +37,16 @@ def temporary_variables(env: Mapping[str, str], declared: Container[str] = ()) -
 
 
 def enter_temporary_folder(declared: Container[str], *, is_shared: bool) -> None:
+    # `tempfile` remembers the first folder that it has found, maybe that of a fork server or an
+    # earlier attempt. Any other one is the choice of a shared process's module.
+    if (tempfile := sys.modules.get("tempfile")) and (not _held or tempfile.tempdir in _held):
+        vars(tempfile)["tempdir"] = None
     if is_shared and len(_held) < _MAX_HELD and not (_held and _is_empty(_held[-1])):
         _held.append(os.environ[TEMPORARY])
         lock_file(os.open(_held[-1], os.O_RDONLY), is_shared=True)
     if _held:
         os.environ[TEMPORARY] = _held[-1]
     os.environ.update(temporary_variables(os.environ, declared))
-    # It remembers the first folder that it has found, which may be that of a fork server.
-    if (tempfile := sys.modules.get("tempfile")) is not None:
-        vars(tempfile)["tempdir"] = None
 
 
 def _is_empty(folder: str) -> bool:

@@ -1,5 +1,6 @@
 """Each attempt has its own TMPDIR, which goes with it."""
 
+import json
 import os
 import shutil
 from pathlib import Path
@@ -66,6 +67,12 @@ def temporary():
 def as_text():
     read(write_text())
 """
+CHOOSING = """
+import os, tempfile
+CHOICE
+def where():
+    return tempfile.gettempdir()
+"""
 SHELL = """
 workflow: shell
 params: {name: a}
@@ -108,6 +115,21 @@ def test_python_tasks_get_their_own_folder_however_they_start(ground):
         assert f"cached from run {run.id}" in ground.cli("run", "show", again.id).stdout
         failed = client.tasks(client.start("as_text", wait=True).id)[0]
         assert "Return a Path" in failed.attempts[0].error
+
+
+def test_a_module_keeps_the_folder_that_it_has_chosen(ground):
+    ground.write("a.py", CHOOSING.replace("CHOICE", "tempfile.tempdir = '/var/tmp'"))
+    ground.write("b.py", CHOOSING.replace("CHOICE", "os.environ['TMPDIR'] = '/var/tmp'"))
+    tasks = {
+        f"{name}_{reuse}".lower(): {"python": f"{name}:where", "reuse": reuse, "map": [*range(6)]}
+        for name in "ab"
+        for reuse in (False, True)
+    }
+    flow = ground.write("flow.yaml", json.dumps({"workflow": "choosing", "tasks": tasks}))
+    with ground.up(slots=1), ground.client(PATIENCE) as client:
+        run = client.start(flow, wait=True)
+        found = {name: set(client.result(run, name)) for name in tasks}
+    assert found == {name: {"/var/tmp"} for name in tasks}
 
 
 @pytest.mark.skipif(not shutil.which("tmux"), reason="needs tmux")

@@ -26,6 +26,12 @@ from grampus.worker.warm_pool.reseeding import keep_torch_seed
 _MAX_PRINTED = 1 << 16
 
 
+def _temporary_folders() -> tuple[str, str]:
+    """Returns that of other programs, and that of `tempfile`."""
+    given = os.path.abspath(os.environ.get("TMPDIR") or "/tmp")
+    return given, getattr(sys.modules.get("tempfile"), "tempdir", None) or given
+
+
 class ModuleImport:
     def __init__(self, module: str, bundle: str) -> None:
         self._module, self._bundle = module, bundle
@@ -47,6 +53,7 @@ class ModuleImport:
         the error in an attempt."""
         sys.path[:0] = import_path(self._bundle, os.environ)
         sys.meta_path.insert(0, self)
+        temporary = _temporary_folders()
         folder, tracer = os.getcwd(), import_tracer.start()
         try:
             with self._capturing(1), self._capturing(2), self.watch.watching():
@@ -64,6 +71,8 @@ class ModuleImport:
             return "it sets GRAMPUS_WARM = False"
         if any(map(os.path.exists, self.library_files.temporary_folders)):
             return "its import makes a temporary folder, which attempts would share"
+        if _temporary_folders() != temporary:  # A fork would get its attempt's folder instead.
+            return "its import chooses a temporary folder"
         if self.setting is True:
             self.printed.clear()
             return ""
