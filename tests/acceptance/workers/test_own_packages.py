@@ -87,6 +87,8 @@ def test_a_login_shell_stays_in_the_layer(ground):
     (ground.folder / ".bash_profile").write_text("PATH=/usr/bin:/bin")
     found = submit(ground, command="echo $VIRTUAL_ENV; bash -lc 'command -v pip uv'")
     assert found[1:] == [f"{found[0]}/bin/pip", f"{ground.folder}/venv/bin/uv"]
+    (ground.folder / ".bash_profile").write_text("CONDA_PREFIX=/conda PATH=/conda/bin:/bin")
+    assert submit(ground, command="bash -lc 'echo $PATH'") == ["/conda/bin:/bin"]
 
 
 @pytest.mark.parametrize("reuse", [False, True, "run"])

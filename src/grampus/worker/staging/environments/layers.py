@@ -41,9 +41,11 @@ _LAUNCHER = """\
 import os, runpy
 runpy.run_path(os.path.join({programs!a}, os.path.basename(__file__)), run_name="__main__")
 """
-#: A profile that activates another environment keeps it. `bash -x` shows none of this.
+#: A profile that activates another environment keeps it. `conda activate` replaces its entry of
+#: PATH in place, so it would never get past the layer. `bash -x` shows none of this.
 _AFTER_PROFILE = """\
-{{ if shopt -q login_shell && [ "${{VIRTUAL_ENV-}}" = {place} ]; then
+{{ if shopt -q login_shell && [ "${{VIRTUAL_ENV-}}" = {place} ] &&
+    [[ :$PATH: != *:"${{CONDA_PREFIX:-none}}"/bin:* ]]; then
     PATH={place}/bin:{programs}:$PATH
 fi; }} 2>/dev/null
 """
