@@ -56,6 +56,12 @@ def test_each_kind_is_found_by_its_form(text: str) -> None:
     assert len(masked) == len(text) + 6
 
 
+@pytest.mark.parametrize("between", ["\t", "\n", '": "'])
+def test_json_stays_valid(between: str) -> None:
+    masked = mask_credentials_in_text(json.dumps(f"GRAMPUS_SERVICE_SECRET{between}{SECRET}"))
+    assert json.loads(masked) == f"GRAMPUS_SERVICE_SECRET{between}{'*' * len(SECRET)}"
+
+
 def test_names_and_hashes_stay() -> None:
     text = (
         f"task.dependencies.0.name grampus_dependencies_of_a_long_function_name {KEY.hex()}"

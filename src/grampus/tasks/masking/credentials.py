@@ -18,6 +18,8 @@ MIN_PART_BYTES = 24
 #: Begins the tokens of the servers that an attempt runs for itself on loopback.
 LOCAL_PREFIX = "grampus_local_"
 
+#: Separates a name from its value. A mask must not begin within an escape of JSON.
+_GAP = r"(?:\\[^u]|[^\w\\]){1,8}"
 #: The group of each pattern is the random part. Each begins with a literal, which `re` finds fast.
 _FORMS = tuple(
     re.compile(pattern.encode())
@@ -36,9 +38,9 @@ _FORMS = tuple(
         r"//grampus:\d{1,19}-([0-9a-f]{24,64})",
         r"sc://localhost:\d{1,5}/;token=([\w-]{24,48})",
         # These have no form, but usually follow their name.
-        r"GRAMPUS_SERVICE_SECRET\W{1,8}([\w-]{24,43})",
-        r"SPARK_CONNECT_AUTHENTICATE_TOKEN\W{1,8}([\w-]{24,48})",
-        r"rampus-[Ss]ecret\W{1,8}(?:b')?([\w-]{24,43})",
+        "GRAMPUS_SERVICE_SECRET" + _GAP + r"([\w-]{24,43})",
+        "SPARK_CONNECT_AUTHENTICATE_TOKEN" + _GAP + r"([\w-]{24,48})",
+        "rampus-[Ss]ecret" + _GAP + r"(?:b')?([\w-]{24,43})",
     )
 )
 #: Translates the bytes of credentials, also in base64, to 1, and all others to 0.
