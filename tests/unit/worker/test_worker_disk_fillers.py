@@ -22,6 +22,7 @@ KIB = 1024
         ({1: Usage(9000, 0), 2: Usage(400, 400)}, {}, 2),
         ({1: Usage(9000, 9000), 2: Usage(400, 400)}, {1: Usage(8999, 0), 2: Usage(300, 0)}, 2),
         ({1: Usage(9000, 10), 2: Usage(319, 319)}, {}, None),
+        ({1: Usage(9000, 9000)}, {1: Usage(8990, 0)}, None),
     ],
 )
 def test_it_is_the_one_that_grows_and_has_enough_to_matter(now, before, found):
@@ -51,6 +52,20 @@ def test_an_attempt_is_stopped_once_and_only_if_cleaning_up_is_not_enough(
     for _ in range(2):
         asyncio.run(watch.check())
     assert stopped == stops
+
+
+def test_slow_growth_adds_up_while_the_disk_is_low(tmp_path, monkeypatch):
+    size, stopped = 9000, []
+    monkeypatch.setattr(fillers, "measure", lambda *_: Usage(size, size))
+    monkeypatch.setattr(fillers, "free_and_reserve", lambda _: (9320 - size, 640))
+    writers, now = [Writer(1, 0, [])], SystemClock().now
+    watch = FillerWatch(
+        [str(tmp_path)], lambda: writers, AsyncMock(), lambda *_: stopped.append(size), now
+    )
+    while size < 9020:
+        asyncio.run(watch.check())
+        size += 4
+    assert stopped == [9012]
 
 
 def test_the_largest_folders_are_named_with_their_teams(tmp_path):

@@ -33,15 +33,11 @@ class Writer(NamedTuple):
 
 
 def find_filler(now: Mapping[int, Usage], before: Mapping[int, Usage], reserve: int) -> int | None:
-    """Returns the attempt that grows fastest. One that has little, or has hardly written lately,
-    isn't the cause, and stopping it wouldn't help."""
-
-    def written(n: int) -> tuple[int, int]:
-        growth = now[n].size - before[n].size if n in before else now[n].recent
-        return max(growth, 0), now[n].recent
-
-    large = [n for n, x in now.items() if x.size >= reserve // 2 and x.recent > reserve // 64]
-    return max(large, key=written, default=None)
+    """Returns the attempt that has grown most. One that has little, or has hardly grown, isn't the
+    cause, and stopping it wouldn't help."""
+    growth = {n: x.size - before[n].size if n in before else x.recent for n, x in now.items()}
+    large = [n for n, x in now.items() if x.size >= reserve // 2 and growth[n] > reserve // 64]
+    return max(large, key=growth.__getitem__, default=None)
 
 
 class FillerWatch:
@@ -57,7 +53,7 @@ class FillerWatch:
         fails an attempt with a reason."""
         self._places, self._writers, self._clean_up = places, writers, clean_up
         self._stop, self._now = stop, now
-        #: By place: what the attempts had at the last look.
+        #: By place: the least that each attempt has had since the disk got low, or the last stop.
         self._before: dict[str, dict[int, Usage]] = {}
         self._stopped: int | None = None
 
@@ -93,10 +89,11 @@ class FillerWatch:
         """Results and their uploads may still use half of the reserve."""
         await self._clean_up()
         usage = await asyncio.to_thread(self._measure, place, self._writers())
-        before, self._before[place] = self._before.get(place, {}), usage
+        before = self._before.get(place, {})
+        self._before[place] = {n: min(x, before.get(n, x)) for n, x in usage.items()}
         free, reserve = await asyncio.to_thread(free_and_reserve, place)
         if free < reserve // 2 and (n := find_filler(usage, before, reserve)) is not None:
-            self._stopped = n
+            self._stopped, self._before[place] = n, usage
             self._stop(
                 n,
                 f"it was stopped because it was filling its worker's disk: its files had"
