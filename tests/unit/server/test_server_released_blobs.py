@@ -23,6 +23,7 @@ from grampus.ledger.runs.commands import (
     PauseRun,
 )
 from grampus.ledger.runs.queries.reader_pool import RunReaders
+from grampus.server.api_backend.snapshots import Snapshots
 from grampus.server.maintenance.released_blobs import KEEP_MS, SETTLE_MS, ReleasedBlobs
 from grampus.storage.blob_store import LocalBlobStore
 from tests.support.worlds.datasets_site import Site, writer
@@ -250,3 +251,23 @@ def test_the_code_of_a_deleted_workflow_is_released_again_with_its_last_run():
         site.do(next_release(site.queries(), at))
         assert site.ledger.database.query("SELECT * FROM note_released") == [(bundle, at)]
     assert site.queries().referenced_blobs([bundle]) == []
+
+
+def test_a_snapshot_keeps_its_blobs_from_the_copy_of_the_ledger_on(server, tmp_path):
+    def copy_and_delete(path):
+        server.ledger.snapshot(path)
+        for number in range(4):
+            server.rewrite(b"%d" % number)
+        server.time += KEEP_MS + 1
+        server.clean()
+
+    async def take():
+        snapshots = Snapshots(tmp_path / "copies", copy_and_delete, server.blobs)
+        _, pieces, contents = await snapshots.create(with_objects=True)
+        async for _ in pieces:
+            pass
+        return contents
+
+    old = server.rewrite(b"old")
+    assert old in asyncio.run(take()).blobs
+    assert old not in server.clean()

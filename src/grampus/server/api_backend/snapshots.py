@@ -6,6 +6,7 @@ import asyncio
 import os
 import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import IO
 
@@ -60,6 +61,20 @@ class Snapshots:
 
         The copy of the ledger is deleted as soon as it is open, so an aborted download leaves no
         file behind."""
+        with self._keeping_blobs():  # Checking them can take longer than a deletion.
+            return await self._create(with_objects)
+
+    @contextmanager
+    def _keeping_blobs(self) -> Iterator[None]:
+        self._blobs.backups += 1
+        try:
+            yield
+        finally:
+            self._blobs.backups -= 1
+
+    async def _create(
+        self, with_objects: bool
+    ) -> tuple[int, AsyncIterator[bytes], backup.Contents]:
         async with self._copying:
             file, named, setting, objects = await asyncio.to_thread(self._open_copy)
         source: backup.BlobSource = self._blobs
@@ -114,13 +129,9 @@ class Snapshots:
         self, file: IO[bytes], size: int, source: backup.BlobSource, contents: backup.Contents
     ) -> AsyncIterator[bytes]:
         pieces = backup.pack(file, size, source, contents)
-        self._blobs.backups += 1
-        try:
+        with file, self._keeping_blobs():
             while (piece := await asyncio.to_thread(next, pieces, None)) is not None:
                 yield piece
-        finally:
-            self._blobs.backups -= 1
-            file.close()
 
 
 def named_blobs(queries: RunQueries) -> Iterator[str]:
