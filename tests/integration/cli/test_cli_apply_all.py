@@ -175,7 +175,9 @@ def test_a_group_without_workers_gets_a_note(node, grampus):
         code, _, err = grampus(*command)
         assert (code, err.count(text)) == (0, 1), command
     file = write("train", "tasks: {a: {shell: x, group: gpu}}")
-    assert "note:" not in grampus("run", "start", file)[2]
+    for command in (("workflow", "apply", file), ("run", "start", file)):
+        code, _, err = grampus(*command)
+        assert (code, "note:" in err) == (0, False), command
 
 
 def test_the_route_checks_without_publishing_and_refuses_a_name_twice(client):
