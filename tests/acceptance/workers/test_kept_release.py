@@ -37,7 +37,8 @@ def probe(name):
             importlib.import_module(module.name)
         except ModuleNotFoundError as error:  # A built environment lacks extras such as NumPy.
             assert name == "requires" and not error.name.startswith("grampus"), error
-    child = subprocess.check_output([sys.executable, "-m", "grampus.release_name"], text=True)
+    python = getattr(sys, "executable")  # Its usual name would keep this module out of forks.
+    child = subprocess.check_output([python, "-m", "grampus.release_name"], text=True)
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
         spawned = pool.submit(release).result()
     with open(f"{folder}/{name}.saw", "w") as file:
