@@ -540,6 +540,7 @@ CREATE TABLE client_write (
     id BLOB NOT NULL,                  -- Random, from the client.
     copy INTEGER NOT NULL,             -- The number of the only copy that may still change something.
     receipt INTEGER NOT NULL,          -- Random, from the server that has received that copy.
+    at INTEGER NOT NULL,               -- When that copy last came. A full table drops its oldest rows.
     PRIMARY KEY (until, id)
 ) WITHOUT ROWID;
 
@@ -550,6 +551,7 @@ CREATE TABLE client_write_step (
     id BLOB NOT NULL,                  -- As in `client_write`.
     step BLOB NOT NULL,                -- A hash of the command, and its number among equal ones.
     answer BLOB NOT NULL,              -- What a later copy gets instead of applying it again.
+    at INTEGER NOT NULL,               -- When the command was applied.
     PRIMARY KEY (until, id, step)
 );
 

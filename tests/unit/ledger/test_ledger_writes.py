@@ -62,6 +62,15 @@ def test_writes_are_forgotten_after_their_time_and_beyond_the_limit(ledger, monk
         return [until for (until,) in found]
 
     monkeypatch.setattr(gate, "MAX_ROWS", 2)
-    apply(ledger, *(once(until=each, step=b"a") for each in (100, 9_000, 50_000, 70_000)))
+    untils = 100, 50_000, 9_000, 70_000
+    apply(ledger, *(once(at=at, until=each, step=b"a") for at, each in enumerate(untils)))
     apply(ledger, once(at=10_000, until=20_000, step=b"a"))
-    assert kept() == [9_000, 20_000, 50_000]
+    assert kept() == [9_000, 20_000, 70_000]
+
+
+def test_a_full_table_still_refuses_the_overtaken_copy_of_a_recent_write(ledger, monkeypatch):
+    monkeypatch.setattr(gate, "MAX_ROWS", 8)
+    apply(ledger, *(once(at=at, until=600_000 + at) for at in range(10)))
+    recent = {"at": 900, "until": 600_900}
+    apply(ledger, once(**recent, copy=2, receipt=2))
+    assert apply(ledger, once(**recent | {"at": 2_000})) == [SUPERSEDED]

@@ -16,19 +16,21 @@ from grampus.ledger.results import decode_answers, encode_answers
 from grampus.ledger.writes.commands import LATE, SUPERSEDED, Once
 from grampus.storage.sqlite import Database
 
-#: Maximum number of rows in each table. Beyond it, those that would stay longest are deleted.
+#: Maximum number of rows in each table. Beyond it, the oldest quarter is deleted.
 MAX_ROWS = 200_000
 #: A larger answer isn't kept, so a later copy applies its command again.
 MAX_ANSWER_BYTES = 64 * 1024
 SWEEP_INTERVAL_MS = 1_000
 
 _TAKE = (
-    "INSERT INTO client_write (until, id, copy, receipt) VALUES (?, ?, ?, ?)"
-    " ON CONFLICT DO UPDATE SET copy = excluded.copy, receipt = excluded.receipt"
-    " WHERE excluded.copy > copy OR excluded.receipt = receipt"
+    "INSERT INTO client_write (until, id, copy, receipt, at) VALUES (?, ?, ?, ?, ?)"
+    " ON CONFLICT DO UPDATE SET copy = excluded.copy, receipt = excluded.receipt,"
+    " at = excluded.at WHERE excluded.copy > copy OR excluded.receipt = receipt"
 )
 _ANSWER = "SELECT answer FROM client_write_step WHERE until = ? AND id = ? AND step = ?"
-_KEEP = "INSERT OR REPLACE INTO client_write_step (until, id, step, answer) VALUES (?, ?, ?, ?)"
+_KEEP = (
+    "INSERT OR REPLACE INTO client_write_step (until, id, step, answer, at) VALUES (?, ?, ?, ?, ?)"
+)
 
 
 class WriteGate:
@@ -44,7 +46,7 @@ class WriteGate:
         if once.at > once.deadline:
             return LATE
         self._sweep(once.at)
-        db.execute(_TAKE, (once.until, once.id, once.copy, once.receipt))
+        db.execute(_TAKE, (once.until, once.id, once.copy, once.receipt, once.at))
         if not db.changes():
             return SUPERSEDED
         if not once.command:
@@ -58,7 +60,7 @@ class WriteGate:
         # A refused command has changed nothing, so a later copy may try it again.
         if not isinstance(answer, Refusal):
             if len(encoded := encode_answers([answer])) <= MAX_ANSWER_BYTES:
-                db.execute(_KEEP, (*step, encoded))
+                db.execute(_KEEP, (*step, encoded, once.at))
         return answer
 
     def _sweep(self, now: int) -> None:
@@ -73,5 +75,5 @@ class WriteGate:
             # The clock of the next leader may be behind.
             db.execute(f"DELETE FROM {table} WHERE until < ?", (now - MAX_SKEW_MS,))
             if db.value(f"SELECT count(*) FROM {table}") > MAX_ROWS:
-                first = f"SELECT until FROM {table} ORDER BY until LIMIT 1 OFFSET ?"
-                db.execute(f"DELETE FROM {table} WHERE until >= ({first})", (MAX_ROWS,))
+                last = f"SELECT at FROM {table} ORDER BY at LIMIT 1 OFFSET ?"
+                db.execute(f"DELETE FROM {table} WHERE at <= ({last})", (MAX_ROWS // 4,))

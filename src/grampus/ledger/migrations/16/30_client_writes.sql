@@ -3,6 +3,7 @@ CREATE TABLE client_write (
     id BLOB NOT NULL,
     copy INTEGER NOT NULL,
     receipt INTEGER NOT NULL,
+    at INTEGER NOT NULL,
     PRIMARY KEY (until, id)
 ) WITHOUT ROWID;
 CREATE TABLE client_write_step (
@@ -10,5 +11,6 @@ CREATE TABLE client_write_step (
     id BLOB NOT NULL,
     step BLOB NOT NULL,
     answer BLOB NOT NULL,
+    at INTEGER NOT NULL,
     PRIMARY KEY (until, id, step)
 );
