@@ -151,7 +151,8 @@ class NoQuorum(ServerUnreachable):
 
 class OutcomeUnknown(ServerUnreachable):
     """No answer arrived in time. The request may have been executed. A read shows whether it was,
-    because the client raises this only when it can't be any more."""
+    because the client raises this only when no server can accept it any more. If it is waiting for
+    a hanging disk, you may see it only later, but before your next write."""
 
 
 class Refused(GrampusError):
