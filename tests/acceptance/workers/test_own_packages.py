@@ -83,7 +83,8 @@ def test_a_job_has_what_it_installs_and_the_next_one_does_not(ground, installer,
     assert submit(ground, *options, command=SOUND) == [str(requires or 1)]
 
 
-def test_a_login_shell_stays_in_the_layer(ground):
+def test_a_login_shell_stays_in_the_layer(ground, request):
+    request.addfinalizer((ground.folder / ".bash_profile").unlink)
     (ground.folder / ".bash_profile").write_text("PATH=/usr/bin:/bin")
     found = submit(ground, command="echo $VIRTUAL_ENV; bash -lc 'command -v pip uv'")
     assert found[1:] == [f"{found[0]}/bin/pip", f"{ground.folder}/venv/bin/uv"]
