@@ -43,6 +43,7 @@ SPARK = endpoints.spark_token(KEY, "spark")
         webhooks.make_token(KEY),
         join_token.make(join_token.PLAIN, KEY * 2).text,
         f"http://grampus:7-{KEY.hex()}",
+        "Basic " + base64.b64encode(f"grampus:7-{KEY.hex()}".encode()).decode().rstrip("="),
         loopback_remote(20002, SPARK),
         f"SPARK_CONNECT_AUTHENTICATE_TOKEN={SPARK}",
         f"'GRAMPUS_SERVICE_SECRET': '{SECRET}",

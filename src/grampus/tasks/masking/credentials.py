@@ -36,6 +36,7 @@ _FORMS = tuple(
         # MLflow and Spark on a worker
         LOCAL_PREFIX + r"([0-9a-f]{24,48})",
         r"//grampus:\d{1,19}-([0-9a-f]{24,64})",
+        r"Z3JhbXB1czo([\w+/]{24,120})",  # The same login in base64, as `curl -v` shows it
         r"sc://localhost:\d{1,5}/;token=([\w-]{24,48})",
         # These have no form, but usually follow their name.
         "GRAMPUS_SERVICE_SECRET" + _GAP + r"([\w-]{24,43})",
