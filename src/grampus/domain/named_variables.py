@@ -17,11 +17,12 @@ TICK_VARIABLE = "GRAMPUS_TICK"
 
 _TICK = re.compile(rf"\b{TICK_VARIABLE}(?:_START|_END|_DATE|_)?\b")
 _COMMENT = re.compile(r"^[ \t]*(?:#|//).*", re.MULTILINE)
-#: Code that needs the address, or replaces it in any case: `environ["NAME"]`, `{"NAME": …}` and
-#: `$NAME`, unless that is tested. Notebooks have a backslash before each double quote.
+#: Code that needs the address, or replaces it in any case: `environ["NAME"]`, `{"NAME": …}`, an
+#: `assert`, and `$NAME` without a default, unless that is tested. Notebooks have a backslash before
+#: each double quote.
 _WITHOUT_DEFAULT = re.compile(
-    rf"""\[\\?["']{URI_VARIABLE}\\?["']\]|{URI_VARIABLE}\\?["']:
-    |(?<!-[nz]\ )(?<!-[nz]\ ")\$(?:{URI_VARIABLE}|\{{{URI_VARIABLE}\}})""",
+    rf"""\[\\?["']{URI_VARIABLE}\\?["']\]|{URI_VARIABLE}\\?["']:|assert\ \\?["']{URI_VARIABLE}
+    |(?<!-[nz]\ )(?<!-[nz]\ ")\$(?:{URI_VARIABLE}|\{{{URI_VARIABLE}(?:(?::?-)?\}}|:?\?|[%\#/]))""",
     re.VERBOSE,
 )
 #: With `getenv("NAME")`, a default may follow anywhere.

@@ -73,6 +73,9 @@ def test_other_files_and_comments_leave_it_undated(tmp_path, files):
         (False, "python a.py", {"a.py": "", ".env.example": f"{URI}=http://own"}),
         (False, "python a.py", {"a.py": "", "compose.yaml": f"{URI}: http://own"}),
         (False, f"echo ${URI}", {}),
+        (False, f"echo ${{{URI}:?missing}} ${{{URI}%/}} ${{{URI}#*//}} ${{{URI}:-}}", {}),
+        (False, "python a.py", {"a.py": f"assert '{URI}' in os.environ"}),
+        (True, "sh a.sh", {"a.sh": f'[ -z "${{{URI}:-}}" ] && . /etc/mlflow'}),
     ],
 )
 def test_a_program_keeps_the_mlflow_server_that_it_chooses(tmp_path, chooses, command, files):
