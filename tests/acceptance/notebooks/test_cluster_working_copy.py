@@ -102,9 +102,10 @@ class Bench:
 
     def attempt_store(self):
         """Returns the notes as the attempt of the interpreter reaches them."""
-        cell = "import json, os; print(json.dumps(dict(os.environ)))"
+        file = self.cluster.folder / "variables.json"  # A cell's output would be masked.
+        self.run(f"import json, os; open('{file}', 'w').write(json.dumps(dict(os.environ)))")
         servers = ",".join(f"http://{self.cluster.address(name)}" for name in "abc")
-        return AttemptClient(json.loads(self.run(cell)) | {"GRAMPUS_API": servers}, waits=False)
+        return AttemptClient(json.loads(file.read_text()) | {"GRAMPUS_API": servers}, waits=False)
 
 
 def next_status(socket, holds):
