@@ -9,7 +9,7 @@ from tests.support.simulators.node.service_fleet import MODULE, REQUEST_KINDS, r
 
 SEEDS = Seeds(run_seed, MODULE)
 #: Together they have every kind of request.
-FIXED = (6, 22, 38)
+FIXED = (2, 6, 22, 38)
 
 
 @pytest.mark.teeth
