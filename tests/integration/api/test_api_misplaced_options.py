@@ -22,7 +22,8 @@ def test_every_route(tmp_path):
         answer = await send(params={"halt": 1}, json={"nosuch": 1})
         assert "ignored" in answer.headers[WARNING], route.path
         if route.methods.isdisjoint({"GET", "HEAD"}):
-            assert "no dry run" in (await send(json={"dry_run": True})).text, route.path
+            unknown = "preview" if "dry_run" in query_names(route) else "dry_run"
+            assert "no dry run" in (await send(json={unknown: True})).text, route.path
         options = {name: ["1", "é &"] for name in query_names(route)}
         if options and route.path not in OPEN_PATHS:
             with patch("grampus.api.dependencies.check_route", side_effect=Forbidden("")) as check:
