@@ -9,6 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from grampus.tasks.engines.adapting import FOLDER_VARIABLE, adapt_calls, command_variables
+from grampus.tasks.engines.ray_calls import LOSS_VARIABLE
 
 
 @pytest.fixture
@@ -85,7 +86,9 @@ def test_several_nodes_keep_checkpoints_in_the_shared_folder(ray, monkeypatch, s
     assert constants.DEFAULT_STORAGE_PATH == "/home"
 
 
-def test_a_trial_that_cannot_reach_its_storage_gives_a_warning(ray, monkeypatch, capsys):
+def test_a_trial_that_cannot_reach_its_storage_records_a_loss(ray, monkeypatch, tmp_path):
+    monkeypatch.setenv(LOSS_VARIABLE, str(tmp_path / "loss"))
+
     class StorageContext:
         storage_fs_path = "/tmp/trials"
 
@@ -96,7 +99,7 @@ def test_a_trial_that_cannot_reach_its_storage_gives_a_warning(ray, monkeypatch,
     monkeypatch.setitem(sys.modules, "ray.train._internal.storage", module)
     with adapt_calls("ray"), pytest.raises(RuntimeError, match="unreachable"):
         StorageContext()._check_validation_file()
-    assert "can't reach /tmp/trials" in capsys.readouterr().err
+    assert "can't reach /tmp/trials" in (tmp_path / "loss").read_text()
 
 
 def test_a_command_is_adapted_and_keeps_its_own_sitecustomize(ray, monkeypatch, tmp_path):
