@@ -133,7 +133,11 @@ def test_a_module_keeps_the_folder_that_it_has_chosen(ground):
 
 
 @pytest.mark.skipif(not shutil.which("tmux"), reason="needs tmux")
-def test_a_folder_has_its_own_tmux_and_outlasts_the_worker_but_not_its_attempt(ground):
+def test_a_folder_has_its_own_tmux_and_outlasts_the_worker_but_not_its_attempt(
+    ground, tmp_path_factory
+):
+    # tmux follows links, and the path of its socket has a limit.
+    ground.env["TMPDIR"] = str(tmp_path_factory.mktemp("t"))
     flow = ground.write("shell.yaml", SHELL.replace("OUTSIDE", str(ground.folder)))
     node = ground.start().ready()
     try:
