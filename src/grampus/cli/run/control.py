@@ -81,7 +81,7 @@ def cancel(
     No more tasks start, except cleanup tasks. Running tasks get SIGTERM and, after their grace
     period, SIGKILL. When only one task is cancelled, the others continue as if it had failed.
 
-    The filters are those of `run list`. With them, you are first asked to confirm.
+    It takes the same filters as `run list`, and then asks you to confirm.
 
     \b
     Examples:

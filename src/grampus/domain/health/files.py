@@ -34,7 +34,7 @@ class FileReport(Struct, frozen=True, array_like=True):
     scarce: int = 0
     #: Files that every server has said it lacks.
     lost: int = 0
-    #: Those of `scarce` that only a server which doesn't respond may have.
+    #: How many of the `scarce` files may exist only on a server that doesn't respond.
     unreachable: int = 0
 
 

@@ -148,7 +148,7 @@ class RunOperations(Operations):
 
             client.cancel_runs("words", "QUEUED")
 
-        The filters are those of `runs`, and you need at least one. The servers work in steps, so
+        It takes the filters of `runs`, and needs at least one. The servers work in steps, so
         after an error, some runs may already be cancelled. Call it again for the rest.
 
         `now`: as in `cancel`.
@@ -244,7 +244,7 @@ class RunOperations(Operations):
         on_progress: Callable[[RunsChanged], object] | None = None,
     ) -> RunsChanged:
         """Deletes all finished runs that match, and that you may delete, with their logs and
-        results. The parameters are those of `cancel_runs`.
+        results. The parameters match `cancel_runs`.
 
             client.delete_runs("words", "CANCELLED")
         """

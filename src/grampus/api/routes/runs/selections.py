@@ -98,7 +98,7 @@ async def delete_runs(
 
 
 def _narrow(wanted: RunFilter, rights: Rights, states: Collection[str], done: str) -> RunFilter:
-    """Returns the filter for those of the runs that are in `states`, and that the caller may
+    """Returns the filter for the runs that are in `states`, and that the caller may
     change. Raises InvalidInput, Forbidden and NotFound."""
     if wanted == RunFilter(visible=wanted.visible, is_current=wanted.is_current):
         text = f"name the runs that are to be {done} with a filter, such as `workflow` or `state`"
